@@ -20,6 +20,7 @@
 #include "daemon/transport/forwarding_commands.hh"
 #include "daemon/update/stock_update.hh"
 #include "daemon/update/update_preparation.hh"
+#include "store/base/error_text.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -194,7 +195,7 @@ void Daemon::start_supervisor_client() {
     resources_.files.listener().register_with_supervisor();  // shows our pid to new clients
     service_.sockets().accept_directly();
     if (const auto published = resources_.files.publish_pid(); !published)
-      spdlog::warn("{}", published.error().message);
+      spdlog::warn("{}", published.error().text());
   };
   const auto on_replaced = [this] {
     spdlog::info("connected to a new supervisor (pid {})", resources_.supervisor.supervisor_pid());
@@ -222,7 +223,7 @@ void Daemon::run() {
     const auto recorded =
         process::record_disconnect(resources_.config.socket_path,
                                    "vxenstored could not restore their connections in a restart");
-    if (!recorded) spdlog::warn("{}", recorded.error().message);
+    if (!recorded) spdlog::warn("{}", recorded.error().text());
   }
   check_files();
   update_.log_pause(clock_.monotonic_us());
@@ -270,8 +271,8 @@ void Daemon::handle_signal(const process::Signal& signal) {
   if (signal.sender == resources_.supervisor.supervisor_pid() || is_unsupervised()) {
     is_stopping_ = true;
   } else if (!is_stopping_ && signal.sender != 0) {  // Ctrl-C also reaches the supervisor.
-    spdlog::warn("ignoring signal {} from pid {}. hint: to stop Xenstore, run 'vxs stop'",
-                 signal.number, signal.sender);
+    spdlog::warn(hinted(fmt::format("ignoring signal {} from pid {}", signal.number, signal.sender),
+                        "to stop Xenstore, run 'vxs stop'"));
   }
 }
 
@@ -336,7 +337,7 @@ void Daemon::restart(const std::string& reason) {
     return checkpoints_->write_now();
   };
   if (const auto prepared = prepare(); !prepared) {
-    if (std::exchange(restart_error_, prepared.error().message) == prepared.error().message) return;
+    if (std::exchange(restart_error_, prepared.error().text()) == prepared.error().text()) return;
     return spdlog::error("cannot restart the daemon {}: {}", reason, restart_error_);
   }
   if (resources_.files.has_new_state_directory())
@@ -369,7 +370,7 @@ void Daemon::shut_down() {
   if (const auto written = write_final_state(); !written) {
     spdlog::error("the final state is lost: neither {} nor {} can hold it: {}",
                   resources_.config.journal_dir, resources_.config.state_dir,
-                  written.error().message);
+                  written.error().text());
   }
   // This comes last, because the state directory may not be responding.
   if (is_history_complete) {
@@ -377,7 +378,7 @@ void Daemon::shut_down() {
     const auto written = marker.write(journal_files().env(), resources_.files.shutdown_directory());
     if (!written)
       spdlog::warn("cannot record the clean shutdown in {}: {}", resources_.config.state_dir,
-                   written.error().message);
+                   written.error().text());
   }
   if (is_unsupervised()) {
     const std::string& socket = resources_.config.socket_path;
@@ -431,7 +432,7 @@ Result<void> Daemon::write_final_state() {
   }
   if (written || journal_files().is_lost(journal())) return written;
   spdlog::error("cannot write the final checkpoint ({}); the journal contains all state{}",
-                written.error().message,
+                written.error().text(),
                 meta.rings.empty()
                     ? ""
                     : " except guests' open transactions and unread replies and watch events");

@@ -50,7 +50,7 @@ Result<void> serve(Resources& resources, ConfigLoader& loader, EventLoop& loop,
   VXS_TRY(daemon.start(inherited, times));
   if (auto published = resources.files.publish_pid(); !published) {
     if (inherited.descriptors.empty() || is_trial) return published;
-    spdlog::warn("{}", published.error().message);
+    spdlog::warn("{}", published.error().text());
   }
   loader.save(resources.config, supervisor);
   if (!is_config_current) daemon.reload_configuration();  // logs the changes that were not applied
@@ -87,7 +87,7 @@ int run_daemon(int argc, char** argv, int channel) {
   EventLoop loop;
   supervisor::InheritedState inherited;
   const auto adopted = supervisor::Client::adopt(channel, inherited);
-  if (!adopted) return fail(adopted.error().message);
+  if (!adopted) return fail(adopted.error().text());
   supervisor::Client& supervisor = **adopted;
   if (inherited.update == supervisor::UpdateRole::kTrial) {
     update_marker.reset(::fcntl(supervisor.find_kept(kUpdateMarkerName), F_DUPFD_CLOEXEC, 0));
@@ -97,7 +97,7 @@ int run_daemon(int argc, char** argv, int channel) {
   ConfigLoader loader(argc, argv);
   const auto parsed = loader.read();
   const auto config = loader.effective_config(parsed, inherited);
-  if (!config) return fail(config.error().message);
+  if (!config) return fail(config.error().text());
   set_log_level(config->log_level);
   const auto fault = config::fault_of(config->files);
   if (fault) {
@@ -115,14 +115,14 @@ int run_daemon(int argc, char** argv, int channel) {
                             fault || (parsed && parsed->files == config->startup_files), times);
   if (served) return 0;
   if (served.error().code == EALREADY) {  // Launchers expect a redundant start to succeed.
-    std::printf("vxenstored: %s\n", served.error().message.c_str());
+    std::printf("vxenstored: %s\n", served.error().text().c_str());
     return 0;
   }
   // In an HA store, the replicator decides whether to retry, because it may have to restore the
   // state first.
   if (config->ha_store && !update_marker) supervisor.stopping();
   resources.files.abort_start();
-  return fail(served.error().message);
+  return fail(served.error().text());
 }
 
 }  // namespace vxs::daemon

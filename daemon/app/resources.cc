@@ -21,6 +21,7 @@
 #include "daemon/supervisor/protocol/permit.hh"
 #include "daemon/update/inherited_files.hh"
 #include "daemon/xen/xen_hypervisor.hh"
+#include "store/base/error_text.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -120,8 +121,8 @@ void Resources::drop_privileges() {
 void Resources::confine(const std::vector<std::string>& directories) {
   const bool keeps_root = user.uid == 0 && is_shared(config.journal_dir);
   if (keeps_root)
-    spdlog::warn("keeping root, because {} may be shared. hint: give it mode 0700",
-                 config.journal_dir);
+    spdlog::warn(hinted("keeping root, because " + config.journal_dir + " may be shared",
+                        "give it mode 0700"));
   const auto owner =
       confinement::assign_directories(keeps_root ? "" : confinement::kDaemonUser, directories);
   if (!owner.warning.empty()) spdlog::warn("{}", owner.warning);

@@ -49,12 +49,12 @@ int supervise(supervisor::Options options, const config::Config& config, int fai
   // A supervisor that has re-executed itself is already in the background.
   auto startup = config.daemonize && options.channel < 0 ? process::Startup::in_background()
                                                          : process::Startup::in_foreground();
-  if (!startup) return print_early_exit({"vxenstored: " + startup.error().message + '\n', 1});
+  if (!startup) return print_early_exit({"vxenstored: " + startup.error().text() + '\n', 1});
   start_logging(config);
   options.on_ready = [&startup] { startup->succeed(); };
   const auto status = supervisor::run(options);
   if (!status) {
-    startup->fail(status.error().message);
+    startup->fail(status.error().text());
   } else if (startup->background()) {
     startup->fail(fmt::format("the daemon exited with status {} during start-up", *status));
   }

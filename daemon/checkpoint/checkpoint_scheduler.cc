@@ -119,7 +119,7 @@ void CheckpointScheduler::on_finished(Seq seq, const Result<void>& result) {
     spdlog::error(
         "cannot write the checkpoint at #{}: {}. No data is lost, but the journal grows until a "
         "checkpoint succeeds",
-        seq, result.error().message);
+        seq, result.error().text());
     return;
   }
   // The open segment cannot be removed even if it is almost full, so start a new one.

@@ -125,7 +125,7 @@ DirectoryOwner assign_directories(const char* name, const std::vector<std::strin
           [name](const passwd& entry) { return std::string_view(entry.pw_name) == name; })) {
     const auto given = give_directories(*user, directories);
     if (given) return {.user = *user, .warning = {}};
-    owner.warning = fmt::format("running as root instead of {}: {}", name, given.error().message);
+    owner.warning = fmt::format("running as root instead of {}: {}", name, given.error().text());
   }
   // Without its capabilities, root cannot use the files that an earlier process left.
   for (const std::string& directory : directories) {

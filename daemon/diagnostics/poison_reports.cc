@@ -49,7 +49,7 @@ void PoisonReports::save(const PoisonReport& report) {
     spdlog::error("poison request saved to {}; please include it and this log in a bug report",
                   *path);
   } else {
-    spdlog::error("cannot save the poison request: {}", path.error().message);
+    spdlog::error("cannot save the poison request: {}", path.error().text());
   }
 }
 

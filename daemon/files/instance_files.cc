@@ -141,7 +141,7 @@ Descriptor InstanceFiles::repair() {
   // been started and overwritten the pid file too.
   if (recreate_pid_file() || old_socket) {
     if (const auto published = publish_pid(); !published)
-      spdlog::warn("{}", published.error().message);
+      spdlog::warn("{}", published.error().text());
   }
   return old_socket;
 }
@@ -155,7 +155,7 @@ Result<void> InstanceFiles::check_state_directory() {
   if (!lock && lookup_error(path) == EACCES) return {};
   has_new_state_directory_ = lock.has_value();
   return io_error("directory " + path + " was removed or replaced" +
-                  (lock ? "" : " and is unusable: " + lock.error().message));
+                  (lock ? "" : " and is unusable: " + lock.error().text()));
 }
 
 void InstanceFiles::abort_start() noexcept {

@@ -117,7 +117,7 @@ JournalFiles::JournalFiles(const config::Config& config, int lock_fd,
   if (config.ha_store && previous.bytes() == 0) {
     supervisor_.release(kOverflowAreaName);
   } else if (const auto enabled = enable_overflow(std::move(area)); !enabled) {
-    spdlog::warn("{}; writes will fail if the file system of {} fills up", enabled.error().message,
+    spdlog::warn("{}; writes will fail if the file system of {} fills up", enabled.error().text(),
                  path_);
   }
 }

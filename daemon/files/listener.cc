@@ -67,7 +67,7 @@ Descriptor Listener::rebind_if_needed() {
       spdlog::error(
           "new clients cannot connect: {}. Existing connections are unaffected. {} listen on {} "
           "again",
-          reply.error().message,
+          reply.error().text(),
           supervisor_.connected() ? "Stop the other process or remove the file, and the daemon will"
                                   : "Restart vxenstored to",
           path_);

@@ -199,7 +199,7 @@ void HistoryProcess::handle_start_failure(const Error& error) {
     spdlog::error(
         "cannot write history: {}. Xenstore is unaffected; the history resumes automatically once "
         "the problem is fixed",
-        error.message);
+        error.text());
   }
   status_.state = State::kFailing;
   restart_at_ = Clock::now() + kStartRetryDelay;
@@ -350,7 +350,7 @@ void HistoryProcess::advance_snapshot() {
     // A snapshot that was taken for an earlier process may be too old for this one.
     if (is_connected() && std::exchange(running_->is_snapshot_started, false)) {
       running_->wants_snapshot = false;
-      running_->reply.emplace().set_error(file ? "" : file.error().message);
+      running_->reply.emplace().set_error(file ? "" : file.error().text());
       running_->reply_file = file ? *std::move(file) : Descriptor();
     }
   }

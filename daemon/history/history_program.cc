@@ -108,7 +108,7 @@ Result<pb::Answer> HistoryProgram::query(const pb::Task& task, std::chrono::seco
       child.process.wait_for(std::chrono::seconds(1)).value_or(tl::unexpected(answer.error()));
   return io_error(
       status ? fmt::format("{} terminated with {}", kFileName, supervisor::describe_status(*status))
-             : status.error().message,
+             : status.error().text(),
       EAGAIN);
 }
 

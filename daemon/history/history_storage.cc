@@ -27,7 +27,7 @@ void prepare_history_storage(const config::Config& config, Env& env, std::int64_
     spdlog::error(
         "cannot move the earlier history aside: {}. Move or delete {} before you set "
         "history.storage to \"disk\" again",
-        moved.error().message, repository);
+        moved.error().text(), repository);
   }
 }
 

@@ -59,7 +59,7 @@ Result<Instance> Instance::acquire(const config::Config& config, BoundSocket inh
   if (!config.pid_file.empty()) {
     auto opened = PidFile::open(config.pid_file, std::move(locks[kPidFileLock]));
     if (!opened && !restarted) return tl::make_unexpected(std::move(opened).error());
-    opened ? void(pid_file = *std::move(opened)) : lock_errors.push_back(opened.error().message);
+    opened ? void(pid_file = *std::move(opened)) : lock_errors.push_back(opened.error().text());
   }
   // The supervisor may hold the socket's lock even if the socket itself was lost.
   Descriptor& socket_lock = locks[kSocketLock];
@@ -75,7 +75,7 @@ Result<Instance> Instance::acquire(const config::Config& config, BoundSocket inh
   if (pid_file && !restarted) {
     VXS_TRY(pid_file->clear());
   }
-  if (!socket->lock()) lock_errors.push_back(socket->lock().error().message);
+  if (!socket->lock()) lock_errors.push_back(socket->lock().error().text());
   return Instance(std::move(directories), std::move(pid_file), *std::move(socket),
                   std::move(lock_errors));
 }

@@ -108,10 +108,9 @@ Result<void> prepare_journal_directory(const std::string& path) {
   if (::rmdir(link.c_str()) != 0 && errno != ENOENT) {
     const int error = errno;
     if (!fs::is_directory(link, ignored)) return os_error("cannot create directory", path, error);
-    return io_error("cannot use the journal in " + path +
-                        ": the directory is not on a tmpfs. hint: move it aside to start without "
-                        "it, or copy it to a tmpfs and set journal-dir",
-                    error);
+    return with_hint(
+        io_error("cannot use the journal in " + path + ": the directory is not on a tmpfs", error),
+        "move it aside to start without it, or copy it to a tmpfs and set journal-dir");
   }
   if (env->is_memory_file_system(config::kSharedMemoryDirectory) && link_to_new_holder(*env, link))
     return {};

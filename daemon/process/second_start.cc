@@ -151,8 +151,8 @@ Result<InstanceOrMessage> resolve_start_conflict(const config::Config& config,
     } else if (std::exchange(retried, true)) {
       // Give up after one retry, which covers an exiting daemon that had released only some locks.
       if (holder > 0 && start_probe(config.socket_path).connection) {
-        acquire_error.message +=
-            ". hint: to replace the distribution's Xenstore daemon, run 'vxenstored-enable'";
+        acquire_error.hint =
+            "to replace the distribution's Xenstore daemon, run 'vxenstored-enable'";
       }
       return tl::make_unexpected(std::move(acquire_error));
     }

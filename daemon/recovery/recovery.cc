@@ -49,7 +49,7 @@ Result<RecoveredState> Recovery::run() {
   if (const auto& lock = deps_.instance.state_lock(); !lock && state_.writes_history) {
     state_.writes_history = false;
     if (lock.error().code != ETIMEDOUT)
-      spdlog::error("{}; history is disabled until the next reload", lock.error().message);
+      spdlog::error("{}; history is disabled until the next reload", lock.error().text());
   }
   if (deps_.is_journal_incomplete) {
     spdlog::error(
@@ -157,7 +157,7 @@ Result<void> Recovery::open_journal() {
     // In an HA store, serving the state from before the damage would return stale data.
     const bool allow_partial_state = !deps_.config.ha_store;
     if (!is_damaged || !allow_partial_state || options_.accept_damage || deps_.update.on_trial()) {
-      return rejected(journal.error().message);
+      return rejected(journal.error().message, journal.error().hint);
     }
     options_.accept_damage = true;
     return open_journal();
@@ -224,7 +224,7 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
     spdlog::error(
         "cannot read the history in {} ({}), which may be ahead of the journal; history is "
         "disabled. Fix the error or move it away, then reload vxenstored",
-        deps_.config.history_dir(), history_seq.error().message);
+        deps_.config.history_dir(), history_seq.error().text());
     return std::nullopt;
   }
   // Detect a previous daemon that restored the state from the history but crashed before it could
@@ -292,7 +292,7 @@ Result<void> Recovery::continue_diverged_history() {
     spdlog::error(
         "history is disabled until the next reload: cannot write a checkpoint with a sequence "
         "number beyond the history ({})",
-        written.error().message);
+        written.error().text());
     state_.writes_history = false;
   }
   return open_journal();
@@ -331,7 +331,7 @@ void Recovery::remove_journal_files(bool with_checkpoints) {
 
 void Recovery::restore_tree_from_history(const history::Snapshot& older) {
   auto restored = deps_.history_program.restore(older, deps_.stats, deps_.perms);
-  if (!restored) return continue_above_history(older, restored.error().message);
+  if (!restored) return continue_above_history(older, restored.error().text());
   spdlog::warn(
       "{}: restored nodes and permissions from the latest commit in {}; generations start at {}",
       describe_loss(), deps_.config.history_dir(), restored->seq);
@@ -377,7 +377,7 @@ bool Recovery::history_is_from_current_boot() const {
 void Recovery::start_empty_after_history() {
   const auto& history_seq = last_history_seq();
   if (!history_seq) {
-    continue_without_history("starting with an empty store", history_seq.error().message);
+    continue_without_history("starting with an empty store", history_seq.error().text());
   } else if (*history_seq != 0) {
     const bool is_clean_reboot = shutdown_marker_ && shutdown_marker_->last_seq == *history_seq &&
                                  shutdown_marker_->boot_id != options_.boot_id;
@@ -407,7 +407,7 @@ void Recovery::continue_without_history(std::string_view fallback, std::string_v
 void Recovery::enter_read_only_mode(Seq seq, store::Tree tree, const Error& error) {
   store::RecoveryReport& report = state_.report;
   report.damage = fmt::format("cannot write the state restored from the history to {} ({})",
-                              options_.directory, error.message);
+                              options_.directory, error.text());
   report.is_fresh = false;
   report.last_seq = seq;
   spdlog::error("READ-ONLY: {}. Writes fail until the daemon is restarted with enough free space",

@@ -11,6 +11,7 @@
 #include "daemon/logging/spdlog.hh"
 #include "daemon/xen/domain_list.hh"
 #include "daemon/xen/xen_hypervisor.hh"
+#include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 
@@ -57,18 +58,20 @@ Result<std::unique_ptr<Hypervisor>> open_xen(const config::Config& config,
   auto opened = XenHypervisor::open(std::move(paths), inherited.take(kEventFdName));
   if (!opened) {
     if (required) {
-      return rejected(
-          fmt::format("{}. Load the Xen kernel modules (modprobe -a xen-evtchn xen-gntdev), or use "
-                      "--xen off to serve socket clients only",
-                      opened.error().message));
+      return rejected(opened.error().message,
+                      !opened.error().hint.empty()
+                          ? opened.error().hint
+                          : "load the Xen kernel modules (modprobe -a xen-evtchn xen-gntdev), or "
+                            "use --xen off to serve socket clients only");
     }
-    spdlog::warn("{}; serving socket clients only, not guests", opened.error().message);
+    spdlog::warn("{}; serving socket clients only, not guests", opened.error().text());
     return std::unique_ptr<Hypervisor>();
   }
   if (!(*opened)->reports_handles()) {
-    spdlog::warn(
+    spdlog::warn(hinted(
         "this Xen release has unknown sysctl and domctl interface versions. Guests are served, but "
-        "the history will not show their UUIDs or shutdown reasons. hint: upgrade vxenstored");
+        "the history will not show their UUIDs or shutdown reasons",
+        "upgrade vxenstored"));
   }
   std::unique_ptr<Hypervisor> hypervisor = std::move(*opened);
   supervisor.keep(kEventFdName, hypervisor->event_fd());

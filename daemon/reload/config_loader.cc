@@ -79,7 +79,7 @@ Result<config::Config> ConfigLoader::first_config(Result<config::Config> current
     earlier->history = current->files;
     return merge(*current, *earlier);
   }
-  const auto salvaged = is_trial ? std::nullopt : salvage(current.error().message);
+  const auto salvaged = is_trial ? std::nullopt : salvage(current.error().text());
   if (!salvaged) return current;
   if (const auto earlier = load_boot_configuration(boot_configuration_path())) {
     auto merged = merge(*salvaged, *earlier);
@@ -90,7 +90,7 @@ Result<config::Config> ConfigLoader::first_config(Result<config::Config> current
   // Version 0.3.0 saves no configuration for the boot, and a full /run prevents it too.
   if (has_entry(process::socket_lock_path(salvaged->socket_path)) &&
       !has_entry(salvaged->journal_dir)) {
-    return invalid(current.error().message +
+    return invalid(current.error().text() +
                    "; cannot find the previous daemon's journal without a valid configuration");
   }
   history_files_ = salvaged->files;
@@ -151,7 +151,7 @@ bool ConfigLoader::reload(const ReloadTargets& targets, supervisor::Client& supe
     spdlog::error(
         "configuration: reload failed, keeping the previous settings until the file is fixed and "
         "reloaded (SIGHUP): {}",
-        next.error().message);
+        next.error().text());
     return false;
   }
   if (is_repair) return true;  // Only a new daemon can open the history.

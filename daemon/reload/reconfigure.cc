@@ -268,7 +268,7 @@ bool reconfigure(const ReloadTargets& targets, const Config& next) {
                    after);
     } else {
       spdlog::error("configuration: cannot change {} from {} to {}: {}", setting.name, before,
-                    after, result.error().message);
+                    after, result.error().text());
     }
   }
   if (!changed && !next.files.empty()) {

@@ -43,7 +43,7 @@ Descriptor save_configuration(supervisor::Client& supervisor, const SavedConfigu
   const std::string name(supervisor::kConfigurationName);
   auto file = make_memory_file(name.c_str(), encode_saved(saved));
   if (!file) {
-    spdlog::warn("cannot save the configuration for crash recovery: {}", file.error().message);
+    spdlog::warn("cannot save the configuration for crash recovery: {}", file.error().text());
     return {};
   }
   supervisor.keep(name, file->get());

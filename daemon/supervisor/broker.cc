@@ -116,7 +116,7 @@ void Broker::handle(Channel channel, const Program* daemon) {
   const auto fail = [&channel](const Error& error) {
     (void)channel.send_now({.type = MessageType::kFailed,
                             .value = static_cast<std::uint64_t>(error.code),
-                            .name = error.message.substr(0, kMaxArgumentSize)});
+                            .name = error.text().substr(0, kMaxArgumentSize)});
   };
   Message reply{.type = MessageType::kSucceeded};
   if (request.type == MessageType::kCheckRestart && daemon != nullptr) {

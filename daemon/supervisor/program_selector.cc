@@ -27,7 +27,7 @@ Result<Binary> open_installed(const Binary& binary, const Binary& daemon) {
   if (!running_note || !installed_note || !process::check_successor(*running_note, *installed_note))
     return rejected("the installed version cannot use its state");
   if (const auto loaded = installed.check_loadable(); !loaded)
-    return rejected("the installed version fails too (" + loaded.error().message + ')');
+    return rejected("the installed version fails too (" + loaded.error().text() + ')');
   return installed;
 }
 
@@ -39,14 +39,14 @@ Result<std::optional<Binary>> find_replacement(const Binary& binary, const Binar
   auto installed = open_installed(binary, daemon);
   if (installed) return std::optional(*std::move(installed));
   return io_error(fmt::format("the running version can no longer be loaded ({}), and {}",
-                              loaded.error().message, installed.error().message),
+                              loaded.error().text(), installed.error().text()),
                   ENOEXEC);
 }
 
 void replace_if_unloadable(Binary& binary, const Binary& daemon) {
   if (!binary.is_replaced()) return;
   auto replacement = find_replacement(binary, daemon);
-  if (!replacement) return spdlog::error("supervisor: {}", replacement.error().message);
+  if (!replacement) return spdlog::error("supervisor: {}", replacement.error().text());
   if (!*replacement) return;
   spdlog::warn("supervisor: the running version can no longer be loaded; starting the installed {}",
                binary.path());

@@ -24,6 +24,7 @@
 #include "daemon/process/pid_file.hh"
 #include "daemon/process/signals.hh"
 #include "store/base/crash_point.hh"
+#include "store/base/error_text.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/base/unix_socket.hh"
@@ -191,7 +192,7 @@ void Supervisor::start_child() {
   auto child = pair ? Child::start(program.binary, program.arguments, pair->second.get())
                     : Result<Child>(tl::unexpected(pair.error()));
   if (!child) {
-    spdlog::error("supervisor: {}", child.error().message);
+    spdlog::error("supervisor: {}", child.error().text());
     if (may_have_clients() && consume_restart()) return schedule_restart();
     exit_code_ = EXIT_FAILURE;
     return;
@@ -397,7 +398,7 @@ void Supervisor::handle_exit(pid_t pid, std::optional<int> known_status) {
   if (is_load_failure(status) && !is_ready() && restartable && !stopping_) {
     if (const auto loaded = selector_.current().binary.check_loadable(); !loaded) {
       spdlog::error("supervisor: cannot restart the daemon: {}; clients stay connected; retrying",
-                    loaded.error().message);
+                    loaded.error().text());
     }
     return schedule_restart();  // No daemon has run, so previous_status_ still applies.
   }
@@ -436,7 +437,7 @@ void Supervisor::record_crash(std::string_view cause) {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   unsaved_crashes_.emplace_back(now / 1us, cause);
   if (const auto saved = save_crashes(); !saved)
-    spdlog::warn("supervisor: {}; retrying later", saved.error().message);
+    spdlog::warn("supervisor: {}; retrying later", saved.error().text());
 }
 
 Result<void> Supervisor::save_crashes() {
@@ -453,7 +454,7 @@ void Supervisor::record_disconnect(std::string_view cause) {
   if (marked_socket_.empty()) return;
   spdlog::warn("supervisor: socket clients lose their connections: {}", cause);
   if (const auto recorded = process::record_disconnect(marked_socket_, cause); !recorded)
-    spdlog::warn("supervisor: {}", recorded.error().message);
+    spdlog::warn("supervisor: {}", recorded.error().text());
 }
 
 void Supervisor::mark_running() {
@@ -631,9 +632,9 @@ void Supervisor::handle_stop(const process::Signal& signal) {
   // systemd's signal means either a shutdown of the host or `systemctl kill`. After the latter, it
   // restarts the unit with the stored connections.
   if (manager_.is_managed() && signal.sender != parent_ && !signal.is_stop_request) {
-    return spdlog::warn(
-        "supervisor: ignoring signal {} from pid {}. hint: to stop Xenstore, run 'vxs stop'",
-        signal.number, signal.sender);
+    return spdlog::warn(hinted(
+        fmt::format("supervisor: ignoring signal {} from pid {}", signal.number, signal.sender),
+        "to stop Xenstore, run 'vxs stop'"));
   }
   if (signal.is_stop_request) stop_requested_ = true;
   const bool defer = !is_ready() && !stopping_;
@@ -727,7 +728,7 @@ void Supervisor::hand_over() {
   mark_running();
   remove_staged_files(plan);
   VXS_CRASH_POINT("supervisor-exec-failed");
-  spdlog::error("supervisor: {}; restarting the daemon", error.message);
+  spdlog::error("supervisor: {}; restarting the daemon", error.text());
   for (const auto& [name, fd] : kept_.all()) manager_.store(name);
   manager_.resume_monitoring();
   backoff_ = std::chrono::milliseconds(0);
@@ -742,7 +743,7 @@ void Supervisor::offer_transfer() {
   if (auto listener = TransferListener::open(kept_.socket_path())) {
     transfer_listener_ = std::move(*listener);
   } else {
-    spdlog::warn("supervisor: {}; vxenstored.service cannot take over", listener.error().message);
+    spdlog::warn("supervisor: {}; vxenstored.service cannot take over", listener.error().text());
   }
 }
 
@@ -762,7 +763,7 @@ void Supervisor::finish_transfer() {
   const auto sent =
       send_transfer(std::exchange(successor_, {}), kept_, selector_.current().arguments);
   if (!sent) {
-    spdlog::error("supervisor: {}; restarting the daemon", sent.error().message);
+    spdlog::error("supervisor: {}; restarting the daemon", sent.error().text());
     return restart_now();
   }
   spdlog::info("supervisor: transferred {} to a new supervisor; exiting",
@@ -792,7 +793,7 @@ void Supervisor::reexec() {
   variables.push_back(kept_.prepare_exec());
   const auto error = exec_supervisor(file, channel.get(), std::move(variables));
   kept_.cancel_exec();
-  spdlog::error("supervisor: {}; continuing with the current version", error.message);
+  spdlog::error("supervisor: {}; continuing with the current version", error.text());
 }
 
 }  // namespace vxs::supervisor

@@ -54,7 +54,7 @@ void receive_lease_or_exit(Lease& lease, store::Journal& journal, supervisor::Cl
   const auto applied = apply_lease_messages(lease, journal);
   if (applied) return;
   spdlog::critical("{}; exiting immediately because the store cannot be served without a lease",
-                   applied.error().message);
+                   applied.error().text());
   supervisor.stopping();
   logging::stop();
   ::_exit(EXIT_FAILURE);

@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "store/base/crash_point.hh"
+#include "store/base/error_text.hh"
 #include "store/base/result.hh"
 
 namespace vxs::daemon {
@@ -116,12 +117,13 @@ Result<Port, AttachError> RingServer::attach(DomId domid, Port remote_port, bool
       !sessions.has_slot_for(domid, server_->domains().served_from_startup(domid))) {
     const SessionArea& area = sessions.area();
     warn(domid,
-         fmt::format("cannot attach its ring: no free connection slot ({} of {} ring slots in use, "
-                     "socket clients: {}, total slots: {}). hint: shut down or migrate "
-                     "a domain{}, then start this domain again",
-                     area.ring_count(), area.ring_limit(), area.open_count() - area.ring_count(),
-                     area.slot_count(),
-                     area.ring_count() < area.ring_limit() ? " or close clients" : ""));
+         hinted(fmt::format(
+                    "cannot attach its ring: no free connection slot ({} of {} ring slots in use, "
+                    "socket clients: {}, total slots: {})",
+                    area.ring_count(), area.ring_limit(), area.open_count() - area.ring_count(),
+                    area.slot_count()),
+                fmt::format("shut down or migrate a domain{}, then start this domain again",
+                            area.ring_count() < area.ring_limit() ? " or close clients" : "")));
     record_attach_failure(domid, "no free connection slot");
     return tl::unexpected(AttachError{.code = ENOSPC});
   }

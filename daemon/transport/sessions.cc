@@ -58,7 +58,7 @@ Result<std::unique_ptr<Sessions>> Sessions::open(supervisor::Client& supervisor,
     } else if (adopt_only) {
       return tl::unexpected(adopted.error());
     } else {
-      spdlog::error("cannot restore connections: {}; closing all of them", adopted.error().message);
+      spdlog::error("cannot restore connections: {}; closing all of them", adopted.error().text());
     }
   }
   if (adopt_only && !area) return damaged("cannot restore the session area: not found");

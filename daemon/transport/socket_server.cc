@@ -13,6 +13,7 @@
 #include "daemon/process/peer_process.hh"
 #include "protocol/wire.hh"
 #include "store/base/crash_point.hh"
+#include "store/base/error_text.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -163,11 +164,13 @@ void SocketServer::add_client(Descriptor fd, std::uint64_t number) {
   if (slot == nullptr) {
     const SessionArea& area = sessions_.area();
     warn(WarningKind::kNoSlot,
-         fmt::format("cannot accept a client (pid {}): {} (socket clients: {}, rings: {}, total "
-                     "slots: {}). hint: close idle clients or shut down a domain",
-                     peer.pid,
-                     sessions_.has_free_slot() ? "out of memory" : "no free connection slot",
-                     clients_.size(), area.ring_count(), area.slot_count()));
+         hinted(
+             fmt::format(
+                 "cannot accept a client (pid {}): {} (socket clients: {}, rings: {}, total "
+                 "slots: {})",
+                 peer.pid, sessions_.has_free_slot() ? "out of memory" : "no free connection slot",
+                 clients_.size(), area.ring_count(), area.slot_count()),
+             "close idle clients or shut down a domain"));
     sessions_.reject(number, std::move(fd));
     return;
   }
@@ -320,9 +323,10 @@ void SocketServer::receive(Client& client) {
     client.input_closed = true;
   } else if (count.error() == ENOMEM) {
     warn(WarningKind::kNoMemory,
-         fmt::format("cannot read from a client (pid {}): out of memory; retrying every {} ms. "
-                     "hint: check LimitAS and vm.max_map_count",
-                     client.connection->peer().pid, kRetryPauseUs / 1000));
+         hinted(
+             fmt::format("cannot read from a client (pid {}): out of memory; retrying every {} ms",
+                         client.connection->peer().pid, kRetryPauseUs / 1000),
+             "check LimitAS and vm.max_map_count"));
     client.lacks_memory = true;
     receive_retry_timer_.enable_after(kRetryPauseUs);
   } else if (const int error = count.error(); error != EINTR && error != ECONNRESET) {

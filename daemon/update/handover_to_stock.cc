@@ -168,7 +168,7 @@ Result<std::pair<std::string, std::string>> stage_empty_checkpoint(
     Env& env, const std::string& journal_dir, const store::CheckpointMeta& meta,
     const store::Tree& empty_tree) {
   const auto prepared = store::prepare_checkpoint(env, journal_dir, meta, empty_tree, {});
-  if (!prepared) return rejected(prepared.error().message);
+  if (!prepared) return rejected(prepared.error().message, prepared.error().hint);
   const std::string name = journal_dir + "/" + store::checkpoint_name(meta.seq);
   return std::pair(name + ".tmp", name);
 }

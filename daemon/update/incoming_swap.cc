@@ -28,7 +28,7 @@ std::optional<swap::XenSnapshot> query_xen(const config::Config& config) {
   if (!process::detect_xen(config.xen).present) return std::nullopt;
   const auto list = DomainList::open();
   if (!list) {
-    spdlog::error("live update: {}", list.error().message);
+    spdlog::error("live update: {}", list.error().text());
     return std::nullopt;
   }
   std::vector<DomId> all_domids(kDomIdFirstReserved);
@@ -49,7 +49,7 @@ std::optional<swap::XenSnapshot> query_xen(const config::Config& config) {
 int abort_hot_swap(const swap::OxenstoredInvocation* oxenstored, std::string reason) {
   if (oxenstored != nullptr) {
     const auto error = swap::resume_oxenstored(*oxenstored, reason);
-    reason += "; cannot restart oxenstored: " + error.message;
+    reason += "; cannot restart oxenstored: " + error.text();
   }
   spdlog::critical(
       "live update: {}. The previous daemon has exited and the new one cannot take over. Its state "
@@ -83,7 +83,7 @@ int take_over(supervisor::Options options, const config::Config& config,
                                            .time_us = SystemClock().wall_us(),
                                            .xen = query_xen(config),
                                            .oxenstored = oxenstored});
-  if (!handover) return abort_hot_swap(oxenstored, handover.error().message);
+  if (!handover) return abort_hot_swap(oxenstored, handover.error().text());
   if (oxenstored != nullptr) queue_update_reply(*handover);
   for (const auto& warning : handover->warnings) spdlog::warn("live update: {}", warning);
   spdlog::info("live update: {}", handover->summary);
@@ -91,13 +91,13 @@ int take_over(supervisor::Options options, const config::Config& config,
   options.inherited = std::move(handover->descriptors);
   options.on_ready = [&] {
     if (const auto removed = env->remove_file(handover->stream); !removed) {
-      spdlog::warn("live update: {}", removed.error().message);
+      spdlog::warn("live update: {}", removed.error().text());
     }
     VXS_CRASH_POINT("takeover-ended");
   };
   const auto exit_status = supervisor::run(options);
   if (!exit_status) {
-    spdlog::critical("live update: {}; the previous state is in {}", exit_status.error().message,
+    spdlog::critical("live update: {}; the previous state is in {}", exit_status.error().text(),
                      handover->stream);
     return 1;
   }
@@ -106,9 +106,9 @@ int take_over(supervisor::Options options, const config::Config& config,
 
 int reply_to_oxenstored_probe(const Result<void>& result) {
   if (result) return 0;
-  std::fprintf(stderr, "vxenstored: %s\n", result.error().message.c_str());
+  std::fprintf(stderr, "vxenstored: %s\n", result.error().text().c_str());
   logging::start(logging::Target::kSyslog);
-  spdlog::error("live update refused; oxenstored keeps running: {}", result.error().message);
+  spdlog::error("live update refused; oxenstored keeps running: {}", result.error().text());
   return 1;
 }
 

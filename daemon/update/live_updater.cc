@@ -46,7 +46,7 @@ Result<void> LiveUpdater::begin(const UpdateRequest& request) {
   if (!opened) {
     VXS_TRY(hooks_.check_update_allowed());
     if (opened.error().code == EIO)
-      return rejected("Cannot open the file: " + opened.error().message + '.');
+      return rejected("Cannot open the file: " + opened.error().text() + '.');
     return rejected(opened.error().code == ENOEXEC ? "File not executable."
                                                    : "File not accessible.");
   }
@@ -69,7 +69,7 @@ Result<void> LiveUpdater::begin(const UpdateRequest& request) {
   VXS_TRY(hooks_.check_update_allowed());
   if (const auto restartable = supervisor_.check_restart(); !restartable) {
     return rejected(
-        fmt::format("A failed update could not be rolled back: {}.", restartable.error().message));
+        fmt::format("A failed update could not be rolled back: {}.", restartable.error().text()));
   }
   request_ = request;
   program_ = std::move(program);
@@ -133,7 +133,7 @@ std::vector<std::string> LiveUpdater::new_command_line() const {
 
 void LiveUpdater::hand_over() {
   auto marker = hooks_.stop();
-  if (!marker) return fail(marker.error().message);
+  if (!marker) return fail(marker.error().text());
   marker->connection = request_->connection;
   marker->ordinal = request_->ordinal;
   marker->version = version();

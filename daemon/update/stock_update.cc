@@ -99,7 +99,7 @@ std::string StockUpdate::format_long_transactions() const {
 bool StockUpdate::step() {
   const auto finished = transactions_finished();
   if (finished && !*finished) return true;
-  const std::string error_text = finished ? hand_over() : finished.error().message;
+  const std::string error_text = finished ? hand_over() : finished.error().text();
   cancel();
   deps_.server.live_update().finish(error_text);
   return false;
@@ -123,20 +123,19 @@ Result<bool> StockUpdate::transactions_finished() const {
 std::string StockUpdate::hand_over() {
   struct stat status {};
   const auto binary = deps_.supervisor.open(supervisor::MessageType::kOpenProgram, request_->file);
-  if (!binary && binary.error().code == EIO) return binary.error().message;
+  if (!binary && binary.error().code == EIO) return binary.error().text();
   if (!binary || ::fstat(binary->get(), &status) != 0 ||
       supervisor::file_identity(status) != identity_) {
     return "The file has changed since it was validated. Try again.";
   }
-  if (const auto checked = check_no_domain_being_created(); !checked)
-    return checked.error().message;
+  if (const auto checked = check_no_domain_being_created(); !checked) return checked.error().text();
   // The event channel ports stay bound only while a descriptor for their handle remains open.
   if (deps_.hypervisor != nullptr)
     deps_.supervisor.keep(kEventFdName, deps_.hypervisor->event_fd());
   const auto fd_numbers = deps_.supervisor.hold();
   if (!fd_numbers) {
     deps_.supervisor.resume();  // The supervisor may still process the HOLD.
-    return fd_numbers.error().message;
+    return fd_numbers.error().text();
   }
   VXS_CRASH_POINT("swap-held");
   auto result = deps_.quiesce();
@@ -153,7 +152,7 @@ std::string StockUpdate::hand_over() {
     }
     exit_process(EXIT_SUCCESS);
   }
-  spdlog::error("live update: {}; restarting the daemon", result.error().message);
+  spdlog::error("live update: {}; restarting the daemon", result.error().text());
   if (!deps_.supervisor.await_supervisor()) {
     deps_.supervisor.managed()
         ? spdlog::error(

@@ -63,7 +63,7 @@ class Takeover {
   Result<TakeoverResult> run() {
     result_.stream = initial_.oxenstored != nullptr ? dump_path() : stream_path();
     const auto stream = initial_.env.read_file(result_.stream);
-    if (!stream) return rejected(stream.error().message);
+    if (!stream) return rejected(stream.error().message, stream.error().hint);
     VXS_TRY(lock());
     read_old_counters();
     VXS_TRY(read_state(*stream));
@@ -101,7 +101,7 @@ class Takeover {
       old_journal_corrupt_ = true;
       last_seq += kUnknownSeqGap;
       add_warning(fmt::format("cannot read the existing journal ({}); moving it to {}/{}",
-                              loaded.error().message, config_.journal_dir, kSetAsideDir));
+                              loaded.error().text(), config_.journal_dir, kSetAsideDir));
     }
     if (config_.history_enabled && initial_.env.exists(config_.history_dir())) {
       supervisor::Broker broker;  // This process is about to become the supervisor.
@@ -134,7 +134,7 @@ class Takeover {
       }
     }
     auto imported = store::migration::import_state(stream, options, initial_.perms, initial_.tree);
-    if (!imported) return rejected(result_.stream + ": " + imported.error().message);
+    if (!imported) return rejected(result_.stream + ": " + imported.error().text());
     imported_ = std::move(*imported);
     if (initial_.xen) verify_ports(initial_.xen->channels);
     store::migration::finalise_live_import(initial_.tree, options, imported_);
@@ -142,7 +142,7 @@ class Takeover {
       for (const daemon::DomainInfo& info : initial_.xen->domains) record_identity(info);
     }
     if (const auto checked = check_socket(imported_.descriptors.socket_fd, true); !checked) {
-      return rejected(result_.stream + ": invalid listening socket: " + checked.error().message);
+      return rejected(result_.stream + ": invalid listening socket: " + checked.error().text());
     }
     return initial_.oxenstored != nullptr ? apply_oxenstored_settings() : Result<void>();
   }
@@ -205,8 +205,7 @@ class Takeover {
         continue;
       }
       if (const auto added = add_client(connection, number); !added) {
-        add_warning(
-            fmt::format("dropping connection {}: {}", connection.id, added.error().message));
+        add_warning(fmt::format("dropping connection {}: {}", connection.id, added.error().text()));
         imported_.system.connections.erase(connection.id);
         continue;
       }
@@ -274,7 +273,7 @@ class Takeover {
     if (!initial_.xen) return;
     const int fd = imported_.descriptors.event_fd;
     if (const auto checked = daemon::check_event_device(fd); !checked) {
-      add_warning("rebinding the event channels: " + checked.error().message);
+      add_warning("rebinding the event channels: " + checked.error().text());
       return;
     }
     wanted.insert(fd);
@@ -289,7 +288,7 @@ class Takeover {
     meta_.is_imported = true;
     const auto written = store::write_checkpoint(initial_.env, config_.journal_dir, meta_,
                                                  initial_.tree, imported_.system);
-    if (!written) return rejected(written.error().message);
+    if (!written) return rejected(written.error().message, written.error().hint);
     return {};
   }
 

@@ -276,11 +276,11 @@ Result<DomainList> DomainList::open() {
   if (negotiated) return DomainList(std::move(hypercalls));
   auto error = os_error("cannot query Xen domains", negotiated.error());
   if (negotiated.error() == EPERM) {
-    error.value().message +=
-        ". hint: run the daemon in dom0, or in a Xenstore domain created by init-xenstore-domain";
+    error.value().hint =
+        "run the daemon in dom0, or in a Xenstore domain created by init-xenstore-domain";
   } else if (negotiated.error() == EACCES) {
-    error.value().message +=
-        ". hint: Xen is older than 4.17, or its FLASK policy denies getdomaininfo and "
+    error.value().hint =
+        "Xen is older than 4.17, or its FLASK policy denies getdomaininfo and "
         "get_domain_state to this domain";
   }
   return error;

@@ -69,7 +69,7 @@ class Loop {
     const auto page = etcd_.read(read);
     // etcd still serves reads when it is full or when we lack write permission, so a successful
     // read must not clear a write error.
-    if (!page || !last_write_failed_) record_result(page ? std::string() : page.error().message);
+    if (!page || !last_write_failed_) record_result(page ? std::string() : page.error().text());
     replicator_.on_reply(sent_at, now(), page);
     host_.process_events(sent_at);
   }

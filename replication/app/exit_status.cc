@@ -4,6 +4,8 @@
 
 #include <cstdio>
 
+#include "store/base/error_text.hh"
+
 namespace vxs::replication {
 
 int report_error(int code, const std::string& message) {
@@ -11,9 +13,11 @@ int report_error(int code, const std::string& message) {
   return code;
 }
 
+int report_error(int code, const Error& error) { return report_error(code, error_lines(error)); }
+
 int report_failure(const std::string& prefix, const Error& error) {
   return report_error(error.kind == Error::Kind::kIo ? kExitUnavailable : kExitRefused,
-                      prefix + error.message);
+                      prefix + error_lines(error));
 }
 
 }  // namespace vxs::replication

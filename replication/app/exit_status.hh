@@ -14,6 +14,8 @@ inline constexpr int kExitUnavailable = 3;  ///< etcd or the journal is unavaila
 
 /// Prints "vxenstored-replicate: MESSAGE" to standard error and returns `code`.
 int report_error(int code, const std::string& message);
+/// Also prints the hint, on its own line.
+int report_error(int code, const Error& error);
 /// Prints `prefix` and the error. Returns kExitUnavailable for kIo, and otherwise kExitRefused.
 int report_failure(const std::string& prefix, const Error& error);
 

@@ -23,7 +23,7 @@ Result<void> run_fence_command(std::string command, const std::string& host,
                                   .parent_death_signal = SIGKILL,
                                   .new_session = true,
                                   .exec_failure_prefix = kExecFailurePrefix});
-  if (!shell) return rejected("cannot run the fence command: " + shell.error().message);
+  if (!shell) return rejected("cannot run the fence command: " + shell.error().text());
   const auto status = shell->wait_for(timeout);
   if (status == 0) return {};
   if (status)

@@ -67,7 +67,7 @@ void LineageFile::flush(const Lineage& lineage) {
 void LineageFile::report(const Result<void>& result) {
   if (std::exchange(has_failed_, !result) || result) return;
   spdlog::warn("cannot save {}: {}. After a reboot, this host may not detect a rollback of etcd",
-               path_, result.error().message);
+               path_, result.error().text());
 }
 
 }  // namespace vxs::replication

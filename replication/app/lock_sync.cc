@@ -20,7 +20,7 @@ Result<void> sync_until_stopped(const Options& options, const std::stop_token& s
     const auto result = locks.sync(options.locks.interval / 4);
     // The mirror logs the outages of etcd.
     if (result || result.error().kind != Error::Kind::kIo) {
-      const auto problems = result ? result->problems : std::vector{result.error().message};
+      const auto problems = result ? result->problems : std::vector{result.error().text()};
       for (const std::string& problem : problems) {
         if (logged.insert(problem).second) spdlog::error("disk locks: {}", problem);
       }
@@ -37,7 +37,7 @@ LockSync::LockSync(const Options& options) {
   if (!options.locks.is_synced) return;
   thread_ = std::jthread([&options](const std::stop_token& stop) {
     const Result<void> result = sync_until_stopped(options, stop);
-    if (!result) spdlog::error("cannot synchronise the disk locks: {}", result.error().message);
+    if (!result) spdlog::error("cannot synchronise the disk locks: {}", result.error().text());
   });
 }
 

@@ -30,9 +30,9 @@ int run_command_line(int argc, char** argv) {
   }
   const auto etcd = connect(options->etcd);
   if (const auto* lock = std::get_if<LockOptions>(&options->command); lock != nullptr && !etcd) {
-    return run_without_etcd(*options, *lock, etcd.error().message);
+    return run_without_etcd(*options, *lock, etcd.error().text());
   }
-  if (!etcd) return report_error(kExitUsage, etcd.error().message);
+  if (!etcd) return report_error(kExitUsage, etcd.error());
   Context context{*options, **etcd, signals};
   return std::visit([&](const auto& command) { return run(context, command); }, options->command);
 }

@@ -95,11 +95,11 @@ int run(Context& context, const MirrorOptions& options) {
     directory = options.journal_dir;
     if (directory.empty()) {
       const auto daemon = context.options.daemon_config();
-      if (!daemon) return report_error(kExitUsage, daemon.error().message);
+      if (!daemon) return report_error(kExitUsage, daemon.error());
       directory = daemon->journal_dir;
     }
     auto opened = LeaderMarker::open(directory);
-    if (!opened) return report_error(kExitUnavailable, opened.error().message);
+    if (!opened) return report_error(kExitUnavailable, opened.error());
     marker = *std::move(opened);
   }
   MirrorBudget budget(options.budget, options.interval);
@@ -113,7 +113,7 @@ int run(Context& context, const MirrorOptions& options) {
                  .last_written = marker ? marker->load() : std::nullopt},
                 &budget);
   const auto daemon = context.options.daemon_config();
-  if (!daemon) return report_error(kExitUsage, daemon.error().message);
+  if (!daemon) return report_error(kExitUsage, daemon.error());
   std::optional<VmPublisher> vms;
   if (options.vms) {
     // Selects the socket that libxenstore uses.
@@ -130,7 +130,7 @@ int run(Context& context, const MirrorOptions& options) {
   lock_sync.reset();
   monitor.reset();
   logging::stop();
-  return result ? kExitOk : report_error(kExitRefused, result.error().message);
+  return result ? kExitOk : report_error(kExitRefused, result.error());
 }
 
 }  // namespace vxs::replication

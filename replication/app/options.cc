@@ -17,6 +17,7 @@
 #include "store/base/byte_size.hh"
 #include "store/base/cli11/cli11.hh"
 #include "store/base/duration.hh"
+#include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/version.hh"
@@ -443,7 +444,8 @@ Result<void> apply_config_files(CLI::App& app, Options& options) {
   for (const config::Assignment& assignment : assignments) {
     if (!assignment.overridden_at.empty()) continue;
     const auto result = apply_assignment(assignment, app);
-    if (!result) return invalid(assignment.location + ": " + result.error().message);
+    if (!result)
+      return invalid(assignment.location + ": " + result.error().message, result.error().hint);
   }
   return {};
 }
@@ -524,11 +526,10 @@ Result<void> complete_options(CLI::App& app, ParsedArgs& parsed) {
       (options.config == vxs::config::kDefaultConfigFile && !options.etcd.endpoint_cache.empty());
   options.locks.interval = std::min(2 * parsed.mirror.interval, kLockHeartbeatInterval);
   if (!options.etcd.members.empty()) return {};
-  return invalid(
-      fmt::format("this host is not in a pool: no etcd endpoint is configured\n"
-                  "hint: run 'vxs pool create' or 'vxs pool join'. To use your own etcd, set "
-                  "etcd = [\"https://HOST:2379\"] in section [replication] of {}",
-                  options.config));
+  return invalid("this host is not in a pool: no etcd endpoint is configured",
+                 fmt::format("run 'vxs pool create' or 'vxs pool join'. To use your own etcd, set "
+                             "etcd = [\"https://HOST:2379\"] in section [replication] of {}",
+                             options.config));
 }
 
 }  // namespace
@@ -565,7 +566,7 @@ Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv)
   }
   if (const auto completed = complete_options(app, parsed); !completed) {
     return tl::unexpected(
-        EarlyExit{2, fmt::format("vxenstored-replicate: {}\n", completed.error().message)});
+        EarlyExit{2, fmt::format("vxenstored-replicate: {}\n", error_lines(completed.error()))});
   }
   return std::move(parsed.options);
 }

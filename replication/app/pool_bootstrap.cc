@@ -36,12 +36,12 @@ int run(Context& context, const BootstrapOptions& options) {
   std::string directory = options.journal_dir;
   if (directory.empty()) {
     const auto daemon = context.options.daemon_config();
-    if (!daemon) return report_error(kExitUsage, daemon.error().message);
+    if (!daemon) return report_error(kExitUsage, daemon.error());
     directory = daemon->journal_dir;
   }
   const auto env = make_posix_env();
   const auto seq = last_seq(*env, directory);
-  if (!seq) return report_error(kExitUnavailable, seq.error().message);
+  if (!seq) return report_error(kExitUnavailable, seq.error());
   if (*seq == 0)
     return report_error(kExitRefused, fmt::format("no journal records found in {}", directory));
   Bootstrap bootstrap(*env,
@@ -55,7 +55,7 @@ int run(Context& context, const BootstrapOptions& options) {
                       *seq, options.replace_term);
   BootstrapHost host(bootstrap, context.signals);
   const auto result = run(bootstrap, context.etcd, host);
-  if (!result) return report_error(kExitRefused, result.error().message);
+  if (!result) return report_error(kExitRefused, result.error());
   if (host.was_interrupted() && bootstrap.key().term == 0) {
     return report_error(kExitUnavailable, "interrupted; etcd was not modified");
   }

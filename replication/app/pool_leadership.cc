@@ -26,8 +26,8 @@ class StoreSession {
     const Page page = VXS_TRY(context_.etcd.read(state_request(store_)));
     StoreState state = VXS_TRY(parse_state_reply(store_, page));
     if (state.key && !is_mirror(state.key->state)) return state;
-    return not_found(
-        fmt::format("HA store '{}' not found in etcd; run 'vxs pool' to list the stores", store_));
+    return not_found(fmt::format("HA store '{}' not found in etcd", store_),
+                     "run 'vxs pool' to list the stores");
   }
 
   Result<std::vector<MemberReport>> reports() {
@@ -184,7 +184,7 @@ Result<void> recover_store(Context& context, const RecoverOptions& options) {
 int to_exit_status(const Result<void>& result) {
   if (result) return kExitOk;
   return report_error(result.error().kind == Error::Kind::kIo ? kExitUnavailable : kExitRefused,
-                      result.error().message);
+                      result.error().text());
 }
 
 }  // namespace

@@ -11,6 +11,7 @@
 #include "replication/locks/release.hh"
 #include "replication/pool/members.hh"
 #include "replication/vms/vm_entry.hh"
+#include "store/base/error_text.hh"
 #include "store/base/json/json_line.hh"
 
 namespace vxs::replication {
@@ -18,7 +19,7 @@ namespace {
 
 constexpr const char* kLockRow = "{:<20} {:<16} {:<8} {:<16} {}\n";
 constexpr const char* kFenceByHand =
-    ". hint: power the host off, and then repeat this command with --already-fenced";
+    "power the host off, and then repeat this command with --already-fenced";
 
 void print_holder(const std::string& disk, const Holder& holder, bool json) {
   const std::string state(holder_state_name(holder.state));
@@ -68,26 +69,23 @@ Result<void> check_etcd_is_off(Etcd& etcd, const std::string& name) {
     if (!server.is_running || server.member.name != name) continue;
     for (const std::string& url : server.member.urls) {
       if (url.find(address) == std::string::npos) continue;
-      return rejected(
-          fmt::format("its etcd member responds at {}, so its VMs may be running. hint: check the "
-                      "host's name; power the host off",
-                      protocol::escaped(url)));
+      return rejected(fmt::format("its etcd member responds at {}, so its VMs may be running",
+                                  protocol::escaped(url)),
+                      "check the host's name; power the host off");
     }
   }
   return {};
 }
 
 Result<void> fence_member(Etcd& etcd, const ReleaseOptions& options) {
-  if (options.fence.empty())
-    return rejected(std::string("[replication] has no fence command") + kFenceByHand);
+  if (options.fence.empty()) return rejected("[replication] has no fence command", kFenceByHand);
   const std::vector<Member> members = VXS_TRY(read_members(etcd));
   if (find_member(members, options.host) == nullptr) {
-    return rejected(std::string("it is not a member of the pool, so it cannot be fenced") +
-                    kFenceByHand);
+    return rejected("it is not a member of the pool, so it cannot be fenced", kFenceByHand);
   }
   fmt::print(stderr, "Fencing {}\n", options.host);
   const Result<void> fenced = run_fence_command(options.fence, options.host, options.fence_timeout);
-  return fenced ? fenced : rejected(fenced.error().message + kFenceByHand);
+  return fenced ? fenced : rejected(fenced.error().message, kFenceByHand);
 }
 
 void print_release(const std::string& disk, const Holder& holder) {
@@ -114,7 +112,7 @@ int run(Context& context, const LocksOptions& options) {
   }
   for (const auto& [key, holders] : locks->table) {
     if (!holders) {
-      problems.push_back(malformed_lock(key));
+      problems.push_back(error_lines(malformed_lock(key)));
       continue;
     }
     const std::string disk = protocol::escaped(key);

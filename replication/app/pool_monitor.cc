@@ -84,7 +84,7 @@ void monitor_pool(const std::stop_token& stop, const Options& options, bool list
                                                             : pool_check_interval(snapshot);
     if (stopped.wait_for(lock, stop, pause, [&stop] { return stop.stop_requested(); })) return;
     if (!etcd) {
-      file.write_no_result(etcd.error().message);
+      file.write_no_result(etcd.error().text());
       etcd = connect(client);
       continue;
     }
@@ -105,7 +105,7 @@ void refresh_snapshot(Etcd& etcd, const Options& options, PoolSnapshot& snapshot
   const auto expiry = [&report](const std::string& path) -> std::int64_t {
     if (path.empty()) return 0;
     const auto time = certificate_expiry(path);
-    if (!time) report.certificate_error = protocol::escaped(time.error().message);
+    if (!time) report.certificate_error = protocol::escaped(time.error().text());
     return time.value_or(0);
   };
   report.certificate_expiry = expiry(options.etcd.cert);

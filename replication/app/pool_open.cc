@@ -133,18 +133,19 @@ Subprocess::Options user_command(const OpenOptions& options, const std::string& 
 
 int run(Context& context, const OpenOptions& options) {
   const auto found = find_store(context.etcd, options.store);
-  if (!found) return report_error(kExitUnavailable, found.error().message);
+  if (!found) return report_error(kExitUnavailable, found.error());
   if (!*found) {
-    return report_error(
-        kExitRefused, fmt::format("store '{}' not found in etcd; run 'vxs pool' to list the stores",
-                                  options.store));
+    return report_error(kExitRefused,
+                        not_found(fmt::format("store '{}' not found in etcd", options.store),
+                                  "run 'vxs pool' to list the stores")
+                            .value());
   }
   const StoreEntry& store = **found;
   const PrivateDirectory directory;
   if (directory.path().empty())
     return report_error(kExitUnavailable, "cannot create a temporary directory");
   const auto restored = restore(context.etcd, store.name, directory.path() + "/journal");
-  if (!restored) return report_error(kExitUnavailable, restored.error().message);
+  if (!restored) return report_error(kExitUnavailable, restored.error());
   if (restored->seq == 0) {
     return report_error(
         kExitRefused,
@@ -154,7 +155,7 @@ int run(Context& context, const OpenOptions& options) {
   }
 
   auto daemon = start_daemon(directory.path());
-  if (!daemon) return report_error(kExitUnavailable, daemon.error().message);
+  if (!daemon) return report_error(kExitUnavailable, daemon.error());
   const Time deadline = now() + kStartTimeout;
   while (!is_ready(directory.path())) {
     if (daemon->wait_for(std::chrono::milliseconds(5)) || now() > deadline ||
@@ -173,7 +174,7 @@ int run(Context& context, const OpenOptions& options) {
                "warning: the mirror is throttled by its budget, so the copy may be older\n");
   auto program = Subprocess::start(user_command(options, directory.path()));
   const int status = program ? wait_for_exit(*program, context.signals)
-                             : report_error(kExitUnavailable, program.error().message);
+                             : report_error(kExitUnavailable, program.error());
   stop_daemon(*daemon);
   return status;
 }

@@ -97,7 +97,7 @@ int run(Context& context, const StatusOptions& options) {
   const client::PoolStatus status = check_until_settled(context, snapshot);
   (options.json ? print_status_json : print_status)(status_rows(snapshot), status);
   std::fflush(stdout);
-  if (!snapshot.contents) return report_error(kExitUnavailable, snapshot.contents.error().message);
+  if (!snapshot.contents) return report_error(kExitUnavailable, snapshot.contents.error());
   const auto is_info = [](const auto& problem) {
     return problem.kind.severity == client::Severity::kInfo;
   };

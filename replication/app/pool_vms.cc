@@ -158,13 +158,14 @@ int print_vms(const Hosts& hosts, const VmsOptions& options) {
 
 int run(Context& context, const VmsOptions& options) {
   const auto hosts = read_hosts(context.etcd, options.last_boot);
-  if (!hosts) return report_error(kExitUnavailable, hosts.error().message);
+  if (!hosts) return report_error(kExitUnavailable, hosts.error());
   if (options.host.empty()) return print_vms(*hosts, options);
   const auto host = std::ranges::find(*hosts, options.host, &PoolStore::name);
   if (host == hosts->end()) {
-    return report_error(
-        kExitRefused,
-        fmt::format("host '{}' not found in etcd; run 'vxs pool' to list the hosts", options.host));
+    return report_error(kExitRefused,
+                        not_found(fmt::format("host '{}' not found in etcd", options.host),
+                                  "run 'vxs pool' to list the hosts")
+                            .value());
   }
   const int status = print_vms(*hosts, options);
   if (const std::int64_t age = host->heartbeat_age().value_or(0); age > kUnreachableAfterSeconds) {
@@ -183,7 +184,7 @@ int run(Context& context, const WatchOptions& /*options*/) {
   bool was_available = true;
   do {
     auto latest = read_hosts(context.etcd, false);
-    if (!latest && was_available) report_error(kExitUnavailable, latest.error().message);
+    if (!latest && was_available) report_error(kExitUnavailable, latest.error());
     was_available = latest.has_value();
     if (latest) {
       hosts = *std::move(latest);

@@ -78,7 +78,7 @@ class ServingHost final : public Host {
     // No heartbeats are sent meanwhile.
     auto installed = wait_for_daemon_exit(directories_, options_.ttl / 2);
     if (installed) installed = install_journal(directories_);
-    installed ? leader_.on_installed() : leader_.give_up(now(), installed.error().message);
+    installed ? leader_.on_installed() : leader_.give_up(now(), installed.error().text());
     return installed.has_value();
   }
 
@@ -124,7 +124,7 @@ class ServingHost final : public Host {
       return begin_leaving();
     }
     if (supervisor_) {
-      if (const auto alive = watchdog_->check(*socket_); !alive) give_up(alive.error().message);
+      if (const auto alive = watchdog_->check(*socket_); !alive) give_up(alive.error().text());
       return;
     }
     if (!first_start_attempt_) first_start_attempt_ = now();
@@ -132,7 +132,7 @@ class ServingHost final : public Host {
       // The usual causes are brief: a failed fork, or a previous daemon that is still exiting.
       next_start_ = now() + kStartRetryInterval;
       if (now() - *first_start_attempt_ < kHangTtls * options_.ttl) return;
-      return give_up("cannot start vxenstored: " + started.error().message);
+      return give_up("cannot start vxenstored: " + started.error().text());
     }
     next_start_ = Time::max();
     first_start_attempt_.reset();
@@ -240,22 +240,22 @@ class ServingHost final : public Host {
 
 int run(Context& context, const ServeOptions& options) {
   if (const auto created = process::make_directory(options.run_dir, 0755); !created) {
-    return report_error(kExitUnavailable, created.error().message);
+    return report_error(kExitUnavailable, created.error());
   }
   const HaDirectories directories{options.run_dir, options.state_dir};
   if (const auto created = process::make_directory(options.state_dir, kHaStateDirectoryMode);
       !created) {
-    return report_error(kExitUnavailable, created.error().message);
+    return report_error(kExitUnavailable, created.error());
   }
   if (const auto prepared = process::prepare_journal_directory(directories.journal_link());
       !prepared) {
-    return report_error(kExitUnavailable, prepared.error().message);
+    return report_error(kExitUnavailable, prepared.error());
   }
   auto marker = LeaderMarker::open(directories.journal());
-  if (!marker) return report_error(kExitUnavailable, marker.error().message);
+  if (!marker) return report_error(kExitUnavailable, marker.error());
   const auto env = make_posix_env();
   const auto seq = last_seq(*env, directories.journal());
-  if (!seq) return report_error(kExitUnavailable, seq.error().message);
+  if (!seq) return report_error(kExitUnavailable, seq.error());
   LineageFile lineage_file(*env, directories.lineage_file());
   Leader leader(*env,
                 {.store = options.store,
@@ -277,7 +277,7 @@ int run(Context& context, const ServeOptions& options) {
   logging::stop();
   if (result) return kExitOk;
   const bool is_invalid = result.error().kind == Error::Kind::kInvalid;
-  return report_error(is_invalid ? kExitUsage : kExitUnavailable, result.error().message);
+  return report_error(is_invalid ? kExitUsage : kExitUnavailable, result.error());
 }
 
 }  // namespace vxs::replication

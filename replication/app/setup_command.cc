@@ -42,9 +42,9 @@ int execute_setup(std::vector<std::string> arguments) {
   for (std::string& argument : arguments) argv.push_back(argument.data());
   argv.push_back(nullptr);
   execv(program.c_str(), argv.data());
-  const std::string cause = std::strerror(errno);
-  return report_error(kExitUnavailable, "cannot execute " + program + ": " + cause +
-                                            "\nhint: the set-up commands need python3");
+  Error error = os_error("cannot execute", program, errno).value();
+  error.hint = "the set-up commands need python3";
+  return report_error(kExitUnavailable, error);
 }
 
 }  // namespace vxs::replication

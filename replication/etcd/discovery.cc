@@ -73,11 +73,11 @@ Result<ClusterView> choose_cluster(std::span<const ClusterView> views, std::size
     if (seeds == 1 || view.membership.members.size() > 1) candidates.push_back(view);
   }
   if (candidates.empty()) {
-    return rejected(fmt::format(
-        "cannot use etcd: the endpoints are not one cluster; {} is the only member of its cluster, "
-        "but {} endpoints are configured. If the other members are gone for good, list only this "
-        "one in 'etcd' in [replication]",
-        views.front().url.target, seeds));
+    return rejected(
+        fmt::format("cannot use etcd: the endpoints are not one cluster; {} is the only member of "
+                    "its cluster, but {} endpoints are configured",
+                    views.front().url.target, seeds),
+        "if the other members are gone for good, list only this one in 'etcd' in [replication]");
   }
   const auto is_other = [&](const ClusterView& view) {
     return view.membership.cluster != previous_cluster;
@@ -85,10 +85,9 @@ Result<ClusterView> choose_cluster(std::span<const ClusterView> views, std::size
   if (!std::ranges::all_of(candidates, is_other)) std::erase_if(candidates, is_other);
   for (const ClusterView& view : candidates) {
     if (view.membership.cluster == candidates.front().membership.cluster) continue;
-    return rejected(
-        fmt::format("cannot use etcd: the endpoints are not one cluster; {}. Stop the obsolete "
-                    "cluster, or correct 'etcd' in [replication]",
-                    describe_views(candidates.front(), view)));
+    return rejected(fmt::format("cannot use etcd: the endpoints are not one cluster; {}",
+                                describe_views(candidates.front(), view)),
+                    "stop the obsolete cluster, or correct 'etcd' in [replication]");
   }
   return *std::ranges::max_element(candidates, {}, [&](const ClusterView& view) {
     std::set<std::uint64_t> supporters;

@@ -65,13 +65,14 @@ Result<void> check_validity_period(const std::string& path) {
   const ValidityPeriod period = VXS_TRY(read_validity_period(path));
   const std::int64_t now = std::time(nullptr);
   if (now > period.until) {
-    return rejected(fmt::format("the certificate {} expired at {}. Renew it ('vxs pool renew')",
-                                path, format_validity_limit(period.until)));
+    return rejected(
+        fmt::format("the certificate {} expired at {}", path, format_validity_limit(period.until)),
+        "renew it ('vxs pool renew')");
   }
   if (now < period.from) {
-    return rejected(
-        fmt::format("the certificate {} is not valid before {}. Check this host's clock", path,
-                    format_validity_limit(period.from)));
+    return rejected(fmt::format("the certificate {} is not valid before {}", path,
+                                format_validity_limit(period.from)),
+                    "check this host's clock");
   }
   return {};
 }

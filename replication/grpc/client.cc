@@ -24,7 +24,7 @@ constexpr std::chrono::milliseconds kMinCallTimeout{300}, kMaxCallTimeout{10'000
 constexpr int kMaxAuthAttempts = 3;
 
 constexpr const char* kNoSpaceHint =
-    ". To free space, run 'etcdctl compact REVISION', then 'etcdctl defrag' on each member, then "
+    "to free space, run 'etcdctl compact REVISION', then 'etcdctl defrag' on each member, then "
     "'etcdctl alarm disarm'";
 
 Page to_page(pb::RangeResponse& response) {
@@ -132,10 +132,10 @@ class Client final : public Etcd {
 
   CommitResult commit(const Transaction& transaction) override {
     const auto connection = endpoints_.select();
-    if (!connection) return {.error = connection.error().message};
+    if (!connection) return {.error = connection.error().text()};
     const auto response = call(*connection, &pb::KV::Stub::AsyncTxn, encode(transaction),
                                first_changed_key(transaction));
-    if (!response) return {.error = response.error().message};
+    if (!response) return {.error = response.error().text()};
     return {.outcome = response->succeeded() ? CommitResult::Outcome::kCommitted
                                              : CommitResult::Outcome::kGuardFailed,
             .revision = response->header().revision(),
@@ -168,7 +168,7 @@ class Client final : public Etcd {
     if (const auto alarms = call_any(&pb::Maintenance::Stub::AsyncAlarm, {}, "the alarms")) {
       health.alarms = alarm_names(*alarms);
     } else {
-      health.alarms_error = alarms.error().message;
+      health.alarms_error = alarms.error().text();
     }
     for (auto& member : members) health.members.push_back(member.get());
     return health;
@@ -194,10 +194,10 @@ class Client final : public Etcd {
       health->member = member;
       return *health;
     }
-    if (!has_replied) return {.member = member, .error = health.error().message};
+    if (!has_replied) return {.member = member, .error = health.error().text()};
     return {.member = member,
             .size_error =
-                fmt::format("cannot read {}/metrics: {}", view->url.target, health.error().message),
+                fmt::format("cannot read {}/metrics: {}", view->url.target, health.error().text()),
             .is_running = true};
   }
 
@@ -227,12 +227,14 @@ class Client final : public Etcd {
       return std::move(pending->response);
     }
     std::string error = endpoints_.record_failure(status);
-    if (error.find("space exceeded") != std::string::npos) error += kNoSpaceHint;
+    if (status.error_message().find("space exceeded") != std::string::npos) {
+      return with_hint(io_error(std::move(error)), kNoSpaceHint);
+    }
     if (status.error_code() == grpc::StatusCode::PERMISSION_DENIED) {
-      error += fmt::format(
-          " for {}. The etcd user is the certificate's common name: check cert and name in "
-          "[replication], and that this host has been added to the pool ('vxs pool add')",
-          subject);
+      return with_hint(
+          io_error(fmt::format("{} for {}", error, subject)),
+          "the etcd user is the certificate's common name: check cert and name in [replication], "
+          "and that this host has been added to the pool ('vxs pool add')");
     }
     return io_error(std::move(error));
   }

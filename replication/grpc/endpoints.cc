@@ -62,7 +62,7 @@ bool is_call_timeout(const grpc::Status& status) {
 std::string connection_advice(const EtcdUrl& url, const ClientOptions& options) {
   for (const std::string& path : {options.cert, options.ca}) {
     if (!url.tls || path.empty()) continue;
-    if (const auto valid = check_validity_period(path); !valid) return valid.error().message;
+    if (const auto valid = check_validity_period(path); !valid) return valid.error().text();
   }
   return "check that etcd is running, the URL scheme (http or https), the ca, cert and key "
          "settings, and that etcd's certificate has not expired";
@@ -173,7 +173,7 @@ void Endpoints::start_probe(Endpoint& endpoint) {
     views_changed_ = true;
     auto channel = open_etcd_channel(endpoint.url, options_);
     if (!channel) {
-      endpoint.error = channel.error().message;
+      endpoint.error = channel.error().text();
       return;
     }
     endpoint.channel = *std::move(channel);

@@ -215,10 +215,10 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
       acceptor_->HandleNewConnection(&parameters);
     });
     if (!listener) {
-      return io_error(fmt::format(
-          "{}. Stop the program that uses the port, or select another one with 'etcdctl put {} "
-          "address=HOST:PORT'",
-          listener.error().message, member_key_name(options_.host)));
+      return with_hint(io_error(listener.error().text()),
+                       fmt::format("stop the program that uses the port, or select another one "
+                                   "with 'etcdctl put {} address=HOST:PORT'",
+                                   member_key_name(options_.host)));
     }
     listener_ = *std::move(listener);
     listen_address_ = std::move(address);
@@ -248,7 +248,7 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
     // A new channel uses the current certificate, and does not depend on gRPC's timers.
     if (!leader_.stub || (is_leader_unreachable() && now >= leader_.next_channel)) {
       auto stub = make_stub(name, address);
-      if (!stub) return record_failed_probe(stub.error().message);
+      if (!stub) return record_failed_probe(stub.error().text());
       leader_.next_channel = now + std::chrono::milliseconds(kTunnelConnectTimeoutMs);
       const std::scoped_lock lock(mutex_);
       leader_.stub = *std::move(stub);

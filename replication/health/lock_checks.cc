@@ -49,7 +49,8 @@ class LockChecks {
       if (holders) {
         check_lock(disk, *holders);
       } else {
-        status_.add_failed_check("a disk lock", malformed_lock(disk), "No VM can take that lock.");
+        status_.add_failed_check("a disk lock", malformed_lock(disk).text(),
+                                 "No VM can take that lock.");
       }
     }
     for (const PoolStore& host : live_hosts_) {
@@ -226,7 +227,7 @@ void check_locks(const PoolContents& pool, const std::vector<PoolStore>& live_ho
 
 void check_own_locks(const PoolSnapshot& snapshot, client::PoolStatus& status) {
   if (!snapshot.own_locks) {
-    return status.add_failed_check("this host's disk locks", snapshot.own_locks.error().message,
+    return status.add_failed_check("this host's disk locks", snapshot.own_locks.error().text(),
                                    "Run 'vxenstored-replicate lock sync' as root.");
   }
   for (const LocalLock& lock : snapshot.own_locks->locks) {

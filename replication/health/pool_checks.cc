@@ -85,7 +85,7 @@ client::PoolStatus PoolChecker::check(const PoolSnapshot& snapshot, ChangeTracke
     status.problems = last_critical_;
     for (client::PoolProblem& problem : status.problems)
       problem.message.insert(0, "When last checked: ");
-    status.add_failed_check("the pool's hosts, VMs and locks", snapshot.contents.error().message,
+    status.add_failed_check("the pool's hosts, VMs and locks", snapshot.contents.error().text(),
                             advice);
   }
   check_own_locks(snapshot, status);
@@ -93,7 +93,7 @@ client::PoolStatus PoolChecker::check(const PoolSnapshot& snapshot, ChangeTracke
   if (snapshot.etcd) {
     check_etcd(*snapshot.etcd, status);
   } else {
-    status.add_failed_check("etcd's members, size and alarms", snapshot.etcd.error().message,
+    status.add_failed_check("etcd's members, size and alarms", snapshot.etcd.error().text(),
                             advice);
   }
   condense(status.problems);

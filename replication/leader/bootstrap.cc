@@ -33,7 +33,7 @@ void Bootstrap::on_read(Time sent_at, Time now, const Result<Page>& page) {
   if (!page) return poller.record_failure();
   auto result = poller.update(sent_at, now, *page, /*expects_mirror=*/false);
   if (result) result = try_to_acquire(poller);
-  if (!result) interrupt(Fail{result.error().message});
+  if (!result) interrupt(Fail{result.error().text()});
 }
 
 Result<void> Bootstrap::try_to_acquire(const KeyPoller& poller) {

@@ -22,7 +22,7 @@ std::optional<Batch> JournalUpload::next(Time now, bool is_heartbeat_due) {
   auto batch = files_->next();
   if (!batch) {
     if (error_.empty()) failing_since_ = now;
-    error_ = std::move(batch.error().message);
+    error_ = batch.error().text();
     if (!is_heartbeat_due) return std::nullopt;
     return Batch{.deleted_prefixes = {}, .puts = {}, .is_postponed = true};
   }

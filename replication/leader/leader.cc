@@ -162,7 +162,7 @@ Action Leader::act(Restoring& restoring, Time now) {
 void Leader::add_journal_page(Restoring& restoring, Time now, const Page& page) {
   restoring.progress_at = now;
   const auto is_last = restoring.restorer->add_page(page);
-  if (!is_last) return give_up(now, is_last.error().message);
+  if (!is_last) return give_up(now, is_last.error().text());
   if (!*is_last) return;
   const Seq seq = restoring.restorer->result().seq;
   if (seq >= key().seq) {
@@ -192,7 +192,7 @@ Action Leader::act(Listing& listing, Time now) {
 void Leader::resume(Time now, const Page& page) {
   JournalUpload upload(env_, options());
   if (const auto resumed = upload.files().resume_from(page.keys); !resumed)
-    return give_up(now, resumed.error().message);
+    return give_up(now, resumed.error().text());
   phase_ = Serving{std::move(upload)};
 }
 
@@ -208,7 +208,7 @@ Action Leader::act(Uploading& uploading, Time now) {
 
 Action Leader::act(Serving& serving, Time now) {
   if (const auto address = own_address(); !address)
-    return step_down_at_once(now, address.error().message);
+    return step_down_at_once(now, address.error().text());
   if (std::exchange(has_just_committed_, false) && is_active() && !serving.handover) {
     if (now >= membership_.next_read) return request_members(now);
     if (now >= serving.next_poll) {

@@ -23,7 +23,7 @@ Action Leader::act(Standby& standby, Time now) {
 void Leader::evaluate_key(Standby& standby, Time sent_at, Time now, const Page& page) {
   KeyPoller& poller = standby.poller;
   if (auto updated = poller.update(sent_at, now, page, /*expects_mirror=*/false); !updated) {
-    obstacle_ = std::move(updated.error().message);
+    obstacle_ = updated.error().text();
     return;
   }
   const StoreState& state = poller.state();
@@ -47,7 +47,7 @@ void Leader::evaluate_key(Standby& standby, Time sent_at, Time now, const Page& 
 
 /// Returns the reason why this member must leave the leadership to others, or "".
 std::string Leader::find_obstacle(const StoreState& state, Time now) const {
-  if (const auto address = own_address(); !address) return address.error().message;
+  if (const auto address = own_address(); !address) return address.error().text();
   if (state.key && !formats_.can_read(state.key->journal_format)) {
     return fmt::format(
         "unsupported journal format {} of store '{}' (expected {}): upgrade vxenstored on this "

@@ -68,7 +68,7 @@ void Mirror::on_read(Time sent_at, Time now, const Result<Page>& page) {
     result = start_mirroring().upload->files().resume_from(page->keys);
     if (!result) phase_ = Listing{};
   }
-  if (!result) interrupt(Fail{result.error().message});
+  if (!result) interrupt(Fail{result.error().text()});
 }
 
 void Mirror::try_to_acquire(const KeyPoller& poller) {

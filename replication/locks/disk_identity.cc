@@ -95,10 +95,9 @@ Result<std::string> named_identity(const std::string& path, const std::string& n
     return os_error("cannot read", names_dir, error.value());
   }
   if (names.empty()) {
-    return not_found(
-        fmt::format("cannot identify disk {0}: it has no WWID, LV UUID or name. hint: give it the "
-                    "same name on every host with 'ln -s {0} {1}/NAME'",
-                    path, names_dir));
+    return not_found(fmt::format("cannot identify disk {}: it has no WWID, LV UUID or name", path),
+                     fmt::format("give it the same name on every host with 'ln -s {} {}/NAME'",
+                                 path, names_dir));
   }
   if (names.size() > 1) {
     return invalid(fmt::format("cannot identify disk {}: it has several names in {}: {}", path,

@@ -103,13 +103,16 @@ Epoch check_epoch(const Epoch& stored, const Observation& current, const Observa
   return epoch;
 }
 
-std::string describe_block(const Epoch& epoch, const std::set<std::string>& members) {
+Error blocked_error(const Epoch& epoch, const std::set<std::string>& members) {
   const std::set<std::string> hosts = epoch.awaited(members);
-  if (hosts.empty()) return "new disk locks are blocked until the next heartbeat of any host";
-  return fmt::format(
-      "new disk locks are blocked because {}: waiting for the locks of {}. hint: start "
-      "vxenstored-replicate.service there, or run 'vxs pool release HOST' for a host that is dead",
-      epoch.blocked_by, fmt::join(hosts, ", "));
+  if (hosts.empty())
+    return {.message = "new disk locks are blocked until the next heartbeat of any host"};
+  return {
+      .message = fmt::format("new disk locks are blocked because {}: waiting for the locks of {}",
+                             epoch.blocked_by, fmt::join(hosts, ", ")),
+      .hint =
+          "start vxenstored-replicate.service there, or run 'vxs pool release HOST' for a host "
+          "that is dead"};
 }
 
 }  // namespace vxs::replication

@@ -9,6 +9,8 @@
 #include <string>
 #include <string_view>
 
+#include "store/base/result.hh"
+
 namespace vxs::replication {
 
 /// The identity of an etcd cluster.
@@ -65,6 +67,6 @@ struct Observation {
                                 const Observation& last);
 
 /// Explains why `epoch` grants no locks, with advice.
-[[nodiscard]] std::string describe_block(const Epoch& epoch, const std::set<std::string>& members);
+[[nodiscard]] Error blocked_error(const Epoch& epoch, const std::set<std::string>& members);
 
 }  // namespace vxs::replication

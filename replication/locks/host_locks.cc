@@ -11,6 +11,7 @@
 
 #include "protocol/escape.hh"
 #include "replication/pool/members.hh"
+#include "store/base/error_text.hh"
 
 namespace vxs::replication {
 namespace {
@@ -78,8 +79,8 @@ Result<void> check_override(const LocalLocks& local, const Attachment& attachmen
   };
   if (!attachment.is_restore || std::ranges::any_of(local.locks, is_saved_here)) return {};
   return rejected(
-      "this host has no record of saving the VM. hint: if the disk has not changed since the image "
-      "was saved, set VXS_RESTORE_UNCHECKED=1 for xl");
+      "this host has no record of saving the VM",
+      "if the disk has not changed since the image was saved, set VXS_RESTORE_UNCHECKED=1 for xl");
 }
 
 /// Keeps the later observation, because several processes may finish out of order.
@@ -123,23 +124,23 @@ Result<void> consume_saved_holder(Holders& holders, const Holder& claim) {
   // A conflict is the more useful error, and the caller reports it.
   if (count > 0 || find_conflict(holders, claim) != nullptr) return {};
   return rejected(
-      "it is not reserved for this saved VM, so it may have changed since the image was saved. "
-      "hint: "
+      "it is not reserved for this saved VM, so it may have changed since the image was saved",
       "start the VM with 'xl create', or set VXS_RESTORE_UNCHECKED=1 for xl if the disk is "
       "unchanged");
 }
 
-std::string describe_refusal(const std::string& disk, const Holders& holders,
-                             const Holder& conflict) {
+tl::unexpected<Error> conflict_error(const std::string& disk, const Holders& holders,
+                                     const Holder& conflict) {
   std::string text = describe_holder(conflict);
   for (const Holder& other : holders) {
     if (other.state == Holder::State::kIncoming && other != conflict)
       text += ", and " + describe_holder(other);
   }
-  if (!conflict.is_saved()) return text;
-  return fmt::format(
-      "{}. hint: run 'xl restore' there, or give up the image with 'vxs pool release {} --disk {}'",
-      text, conflict.host, disk);
+  if (!conflict.is_saved()) return rejected(text);
+  return rejected(
+      text, fmt::format(
+                "run 'xl restore' there, or give up the image with 'vxs pool release {} --disk {}'",
+                conflict.host, disk));
 }
 
 /// Refuses an override if etcd lists another holder, even if etcd cannot grant locks.
@@ -158,16 +159,15 @@ Result<void> check_listed_holders(Etcd& etcd, const Machine& machine, const Atta
     if (attachment.is_restore) (void)consume_saved_holder(holders, claim);
     const Holder* const other = find_conflict(holders, claim);
     if (other == nullptr) return {};
-    return rejected(describe_refusal(attachment.disk, holders, *other));
+    return conflict_error(attachment.disk, holders, *other);
   });
 }
 
 std::string describe_two_writers(const std::string& disk, const Holders& holders) {
   std::vector<std::string> writers;
   for (const Holder& holder : holders) writers.push_back(describe_holder(holder));
-  return fmt::format(
-      "disk {} has several writers: {}. hint: destroy all but one of the VMs at once", disk,
-      fmt::join(writers, ", and "));
+  return hinted(fmt::format("disk {} has several writers: {}", disk, fmt::join(writers, ", and ")),
+                "destroy all but one of the VMs at once");
 }
 
 /// Returns the disks whose locks differ from the local record, or need attention.
@@ -238,7 +238,7 @@ Result<void> HostLocks::try_grant(const Attachment& attachment, const std::strin
       if (is_from_earlier_boot(*other, machine_, local)) {
         return io_error("this host is still confirming that its previous boot has ended");
       }
-      return rejected(describe_refusal(attachment.disk, holders, *other));
+      return conflict_error(attachment.disk, holders, *other);
     }
     holders.push_back(std::move(claim));
     return {};
@@ -313,7 +313,8 @@ Result<LockView> HostLocks::check_ready() {
     VXS_TRY(sync({}));
     view = VXS_TRY(checked_view());
   }
-  if (!view.epoch.is_open()) return io_error(describe_block(view.epoch, view.observation.members));
+  if (!view.epoch.is_open())
+    return tl::unexpected(blocked_error(view.epoch, view.observation.members));
   return view;
 }
 
@@ -326,7 +327,7 @@ Result<LockSyncResult> HostLocks::sync(std::chrono::milliseconds timeout) {
     if (result.error().kind == Error::Kind::kDamaged) {
       // The host cannot report its locks, but its VMs are still running.
       LockView view = VXS_TRY(read_lock_view(etcd_, machine_.host));
-      VXS_TRY(send_heartbeat(view, result.error().message));
+      VXS_TRY(send_heartbeat(view, result.error().text()));
     }
     return result;
   });
@@ -366,8 +367,8 @@ Result<void> HostLocks::watch_other_boots(LockView& view, LockSyncResult& result
       // If that boot is in the local record, this machine's disk is a copy of the other one's.
       VXS_TRY(update_local_locks(
           machine_, [&report](LocalLocks& local) { local.boots.erase(report.boot_id); }));
-      result.problems.push_back(fmt::format(
-          "another machine is also named {}. hint: shut down one of them", machine_.host));
+      result.problems.push_back(
+          hinted("another machine is also named " + machine_.host, "shut down one of them"));
     } else if (verdict == HeartbeatWatch::Verdict::kUndecided || own_sequence < report.sequence) {
       result.is_watching = true;
     } else {
@@ -388,7 +389,7 @@ Result<HostLocks::Scan> HostLocks::scan(const LockView& view) {
   Scan result{view.epoch.id, local.version, {}, std::chrono::steady_clock::now()};
   for (const std::string& disk : disks_to_sync(table, machine_, local, view)) {
     if (const auto entry = table.find(disk); entry != table.end() && !entry->second) {
-      result.problems.push_back(malformed_lock(disk));
+      result.problems.push_back(malformed_lock(disk).text());
       continue;
     }
     const Holders holders = VXS_TRY(sync_disk(disk, view));

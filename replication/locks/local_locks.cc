@@ -62,8 +62,8 @@ Result<LockFile> read_lock_file(const std::string& path) {
   if (!text && (text.error() == ENOENT || text.error() == ENOTDIR)) return file;
   if (!text) return os_error("cannot read", path, text.error());
   const auto malformed = [&path] {
-    return damaged(fmt::format(
-        "cannot read {}: the file is malformed. hint: delete it, which releases no lock", path));
+    return damaged(fmt::format("cannot read {}: the file is malformed", path),
+                   "delete it, which releases no lock");
   };
   file.text = *text;
   std::string_view rest = *text;
@@ -163,10 +163,10 @@ Result<LocalLocks> update_lock_files(const Machine& machine,
     // This happens with every heartbeat, which must not wait for the disk. A write in place leaves
     // an earlier observation after a power failure, whereas a rename could leave an empty file.
     const auto written = write_at_start(seen_path, format_observation(local.last_seen) + '\n', 0);
-    if (!written) local.warning = written.error().message;
+    if (!written) local.warning = written.error().text();
   }
   if (const auto written = write_saved_locks(machine, local, saved); !written) {
-    local.warning = written.error().message;
+    local.warning = written.error().text();
   }
   return local;
 }

@@ -32,11 +32,11 @@ Result<LockTable> read_lock_table(Etcd& etcd) {
   }
 }
 
-std::string malformed_lock(const std::string& disk) {
-  return fmt::format(
-      "the lock {}{} is malformed. hint: check that no host uses the disk, and delete the key with "
-      "etcdctl",
-      kLockPrefix, protocol::escaped(disk));
+Error malformed_lock(const std::string& disk) {
+  return {
+      .kind = Error::Kind::kDamaged,
+      .message = fmt::format("the lock {}{} is malformed", kLockPrefix, protocol::escaped(disk)),
+      .hint = "check that no host uses the disk, and delete the key with etcdctl"};
 }
 
 Result<void> update_lock(Etcd& etcd, const std::string& disk, std::vector<Guard> guards,
@@ -45,7 +45,7 @@ Result<void> update_lock(Etcd& etcd, const std::string& disk, std::vector<Guard>
   const Page page = VXS_TRY(etcd.read(request));
   guards.push_back(guard_unchanged(request.from, page));
   const std::optional<Holders> before = parse_holders(guards.back().value);
-  if (!before) return damaged(malformed_lock(disk));
+  if (!before) return tl::unexpected(malformed_lock(disk));
   Holders holders = *before;
   VXS_TRY(change(holders));
   complete_migrations(holders);
@@ -118,7 +118,7 @@ Result<PoolLocks> read_pool_locks(Etcd& etcd) {
   const bool is_unused = view.epoch.number == 0 && locks.table.empty() && locks.reports.empty();
   const Epoch epoch = check_epoch(view.epoch, view.observation, {});
   if (!epoch.is_open() && !is_unused)
-    locks.blocked = describe_block(epoch, view.observation.members);
+    locks.blocked = blocked_error(epoch, view.observation.members).text();
   return locks;
 }
 

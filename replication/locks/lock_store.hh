@@ -28,7 +28,7 @@ inline constexpr const char* kEpochKey = "/vxs/lock/epoch";
 using LockTable = std::map<std::string, std::optional<Holders>>;
 [[nodiscard]] Result<LockTable> read_lock_table(Etcd& etcd);
 /// Returns the error message, with advice, for a malformed lock.
-[[nodiscard]] std::string malformed_lock(const std::string& disk);
+[[nodiscard]] Error malformed_lock(const std::string& disk);
 
 /// Passes the holders of `disk` to `change`, and writes any changes provided that `guards` hold.
 /// Errors: that of `change`; kDamaged if the lock is malformed.

@@ -24,9 +24,8 @@ class HostRelease {
     if (request_.disk.empty() || !writing_boots_.empty()) {
       if (request_.host == caller_.host &&
           (needs_dead_host_ || writing_boots_.contains(caller_.boot_id))) {
-        return rejected(
-            "it is this host. hint: shut down the VM, or release the lock of a saved VM with "
-            "--disk");
+        return rejected("it is this host",
+                        "shut down the VM, or release the lock of a saved VM with --disk");
       }
       VXS_TRY(await_silence());
       if (request_.fence) {
@@ -53,7 +52,7 @@ class HostRelease {
     const LockTable table = VXS_TRY(read_lock_table(etcd_));
     for (const auto& [disk, holders] : table) {
       if (!request_.disk.empty() && disk != request_.disk) continue;
-      if (!holders && disk == request_.disk) return damaged(malformed_lock(disk));
+      if (!holders && disk == request_.disk) return tl::unexpected(malformed_lock(disk));
       for (const Holder& holder : holders.value_or(Holders{})) {
         if (holder.host != request_.host) continue;
         locks_[disk].push_back(holder);
@@ -65,9 +64,9 @@ class HostRelease {
       waiting_epoch_ = own.epoch.id;
     }
     if (locks_.empty() && waiting_epoch_.empty()) {
-      return not_found(
-          fmt::format("{} holds no {}. hint: 'vxs pool locks' lists the hosts and the disks",
-                      request_.host, request_.disk.empty() ? "locks" : "lock on that disk"));
+      return not_found(fmt::format("{} holds no {}", request_.host,
+                                   request_.disk.empty() ? "locks" : "lock on that disk"),
+                       "'vxs pool locks' lists the hosts and the disks");
     }
     const auto is_writing = [this](const LockReport& report) {
       return writing_boots_.contains(report.boot_id);
@@ -87,9 +86,8 @@ class HostRelease {
       const auto verdict = watch.observe(revision, interval_);
       if (verdict == HeartbeatWatch::Verdict::kSilent) return {};
       if (verdict == HeartbeatWatch::Verdict::kAlive) {
-        return rejected(
-            "it is sending heartbeats, so its VMs may be running. hint: check the host's name; "
-            "shut down the VMs there, or power the host off");
+        return rejected("it is sending heartbeats, so its VMs may be running",
+                        "check the host's name; shut down the VMs there, or power the host off");
       }
     }
   }
@@ -121,9 +119,8 @@ class HostRelease {
       const LockReport* const found = view.find_report(holder.boot_id);
       const LockReport report = found != nullptr ? *found : LockReport{holder.host, holder.boot_id};
       if (report.revision > silent_until_) {
-        return rejected(
-            "it has resumed its heartbeats. hint: check that the host is powered off, and repeat "
-            "this command");
+        return rejected("it has resumed its heartbeats",
+                        "check that the host is powered off, and repeat this command");
       }
       guards.push_back({report.key(), report.revision});
     }
@@ -138,7 +135,7 @@ class HostRelease {
   Result<void> declare_dead() {
     LockView view = VXS_TRY(read_lock_view(etcd_, request_.host));
     if (view.epoch.id != waiting_epoch_)
-      return rejected("etcd was restored in the meantime. hint: repeat this command");
+      return rejected("etcd was restored in the meantime", "repeat this command");
     Epoch epoch = view.epoch;
     epoch.account_for(request_.host, view.observation.members);
     return write_epoch(etcd_, view, epoch);

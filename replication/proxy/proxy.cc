@@ -128,7 +128,7 @@ void Proxy::change_leader(const std::string& member) {
 /// Recreates a socket file that was removed, and resumes accepting after an error.
 void Proxy::check_listener() {
   auto bound = process::listen_again(options_.socket_path, listener_.file());
-  if (!bound) warn(bound.error().message);
+  if (!bound) warn(bound.error().text());
   Descriptor old_socket;  // must outlive its event
   if (bound && bound->fd) old_socket = listener_.replace(*std::move(bound));
   accepting_ = loop_.readable(listener_.fd(), [this] { accept_client(); });

@@ -149,7 +149,7 @@ class PoolReader {
     for (auto& [prefix, store] : stores_) {
       const auto leader = parse_leader_reply(store.name, *page++);
       if (!leader) {
-        store.error = leader.error().message;
+        store.error = leader.error().text();
       } else if (!*leader && !store.vms.empty()) {
         store.error = fmt::format("{} is missing", leader_key_name(store.name));
       } else {

@@ -49,17 +49,17 @@ int probe_socket(const std::string& socket) {
 
 }  // namespace
 
-std::optional<std::string> connect_permission_error(const std::string& socket) {
+std::optional<Error> connect_permission_error(const std::string& socket) {
   if (::faccessat(AT_FDCWD, socket.c_str(), W_OK, AT_EACCESS) == 0 || !is_access_denied(errno)) {
     return std::nullopt;
   }
-  return connect_error(socket, errno).value().message;
+  return connect_error(socket, errno).value();
 }
 
 void StoreCloser::operator()(xs_handle* handle) const noexcept { xs_close(handle); }
 
 Result<StoreHandle> open_store(const std::string& socket) {
-  if (auto denied = connect_permission_error(socket)) return io_error(*std::move(denied), EACCES);
+  if (auto denied = connect_permission_error(socket)) return tl::unexpected(*std::move(denied));
   // libxenstore would write its requests to any kind of file. If the socket is missing, it would
   // fall back to the kernel's xenbus device, which may lead to a different store.
   const Descriptor file(::open(socket.c_str(), O_PATH | O_CLOEXEC));

@@ -24,8 +24,8 @@ struct FreeDeleter {
 template <typename T>
 using MallocPtr = std::unique_ptr<T, FreeDeleter>;
 
-/// Returns an error message if the file permissions do not allow this user to connect to `socket`.
-[[nodiscard]] std::optional<std::string> connect_permission_error(const std::string& socket);
+/// Returns an error if the file permissions do not allow this user to connect to `socket`.
+[[nodiscard]] std::optional<Error> connect_permission_error(const std::string& socket);
 
 /// Connects to the daemon at `socket`. Not thread-safe: it temporarily sets XENSTORED_PATH in the
 /// environment.

@@ -228,7 +228,7 @@ bool Follower::execute_command(store::HistoryWriter& writer) {
   // The writer must be reopened. The command stays pending and is retried with the new writer.
   if (!result && result.error().code == store::HistoryWriter::kNeedsRepair) return false;
   progress_.set_command_id(command.id());
-  result ? progress_.clear_command_error() : progress_.set_command_error(result.error().message);
+  result ? progress_.clear_command_error() : progress_.set_command_error(result.error().text());
   report_progress(writer);
   return true;
 }
@@ -294,7 +294,7 @@ bool Follower::fail(const Error& error) {
     progress_.set_state(pb::Progress::STATE_FAILING);
     daemon_.log(kError, fmt::format("cannot write history: {}. Xenstore is unaffected; the history "
                                     "resumes automatically once the problem is fixed",
-                                    error.message));
+                                    error.text()));
   }
   return false;
 }
@@ -513,7 +513,7 @@ Result<bool> Follower::maintain(store::HistoryWriter& writer) {
     daemon_.log(kError,
                 fmt::format("history maintenance failed: {}. New changes are still recorded; "
                             "run 'vxs fsck' to check the repository",
-                            more.error().message));
+                            more.error().text()));
     return true;
   }
   if (more && !*more) clear_failure();

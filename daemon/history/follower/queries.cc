@@ -54,7 +54,7 @@ void answer_query(DaemonLink& daemon, const pb::Task& task, const Descriptor& fi
   pb::Answer& answer = *report.mutable_answer();
   const auto result =
       task.has_restore() ? restore(daemon, task.repository(), file) : read_head(task, answer);
-  if (!result) answer.set_error(result.error().message);
+  if (!result) answer.set_error(result.error().text());
   daemon.send(report);
 }
 

@@ -48,7 +48,7 @@ ErrorCode RecordLog::reject(const Error& cause) {
     observer_.error(fmt::format(
         "rejecting writes with EIO: the journal is damaged ({}). Reads are still served. "
         "To enable writes, move the journal directory aside and restart vxenstored",
-        cause.message));
+        cause.text()));
     return error;
   }
   // Rate-limit the message. A guest can repeatedly use up the space that another program frees, and
@@ -58,7 +58,7 @@ ErrorCode RecordLog::reject(const Error& cause) {
       fmt::format(
           "rejecting writes with {}: cannot write to the journal ({}). Reads are still served, "
           "and writes will resume as soon as the journal is writable",
-          full ? "ENOSPC" : "EIO", cause.message));
+          full ? "ENOSPC" : "EIO", cause.text()));
   rejection_logged_ = line.has_value();
   if (line) observer_.error(*line);
   return error;

@@ -7,6 +7,8 @@
 #include <set>
 #include <utility>
 
+#include "store/base/error_text.hh"
+
 namespace vxs::daemon {
 
 ConnectionManager::ConnectionManager(Connections& connections, const Domains& domains,
@@ -83,10 +85,12 @@ void ConnectionManager::disable_ring(Connection& connection) {
   if (connection.is_disabled() && domains_.session(connection.id()).until_enabled == until_enabled)
     return;
   if (until_enabled) {
-    observer_.error(fmt::format(
-        "dom{0}: the daemon crashed repeatedly while working for this guest; ring disabled. hint: "
-        "to enable it, run 'xenstore-control vxs-enable-ring {0}'",
-        connection.caller().domid));
+    observer_.error(hinted(
+        fmt::format(
+            "dom{}: the daemon crashed repeatedly while working for this guest; ring disabled",
+            connection.caller().domid),
+        fmt::format("to enable it, run 'xenstore-control vxs-enable-ring {}'",
+                    connection.caller().domid)));
   }
   drop_session(connection);
   connection.disable();

@@ -108,7 +108,7 @@ std::optional<ControlResult> LiveUpdate::start(Connection& requester,
     return kVersionNotSupported;
   if (auto started = host_->begin(request); !started) {
     session_.reset();
-    return std::move(started.error().message);
+    return started.error().text();
   }
   parked_header_ = header;
   requester.set_wait_reason(Connection::Wait::kCompletion);

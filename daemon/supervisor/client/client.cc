@@ -403,7 +403,7 @@ void Client::send_current_program() {
 
 void Client::request_reexec() {
   auto pair = Channel::make_pair();
-  if (!pair) return spdlog::warn("cannot update the supervisor: {}", pair.error().message);
+  if (!pair) return spdlog::warn("cannot update the supervisor: {}", pair.error().text());
   reexec_channel_ = Channel(std::move(pair->first));
   reexec_peer_ = std::move(pair->second);
   send(Message{.type = MessageType::kReexec, .name = std::string(kReexecName)});

@@ -28,9 +28,9 @@ Result<void> check_layout_version(const std::string& repository, const ObjectId&
   const std::string version = read_version(head, read);
   if (version.empty() || version == kLayoutVersion) return {};
   return rejected("unsupported history layout version " + protocol::escaped(version) + " in " +
-                  repository + ": expected version " + std::string(kLayoutVersion) +
-                  "; read it with git or with the vxs release that matches it, or move it aside "
-                  "and restart vxenstored to start a new history");
+                      repository + ": expected version " + std::string(kLayoutVersion),
+                  "read it with git or with the vxs release that matches it, or move it aside and "
+                  "restart vxenstored to start a new history");
 }
 
 Result<void> check_layout_version(Env& env, const std::string& repository) {

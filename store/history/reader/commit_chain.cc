@@ -10,6 +10,7 @@
 #include <unordered_set>
 #include <utility>
 
+#include "store/base/error_text.hh"
 #include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
@@ -69,7 +70,7 @@ Part find_part(const Repository& repository, const ObjectId& newest) {
 ReadObject object_reader(const Repository& repository) {
   return [&repository](const ObjectId& id, ObjectType type, std::string& out) {
     auto object = repository.object(id, static_cast<git_object_t>(type));
-    if (!object) return Result<void>(damaged(object.error().message));
+    if (!object) return Result<void>(with_kind(Error::Kind::kDamaged, object.error()));
     out = *std::move(object);
     return Result<void>{};
   };
@@ -90,7 +91,7 @@ Result<Part> build_part(const Repository& repository, const ObjectId& newest,
     if (builder.size() > 0 && is_boundary) break;
     const auto added = builder.add(id, *text);
     if (!added && builder.size() > 0) break;
-    if (!added) return io_error(added.error().message);
+    if (!added) return with_kind(Error::Kind::kIo, added.error());
     id = added->parent;
     if (is_boundary || find_part(repository, id)) break;
   }
@@ -263,8 +264,8 @@ Result<void> walk_index_parts(const Repository& repository, const ObjectId& newe
   std::size_t max_commits = kInitialPartSize;
   for (ObjectId id = newest; !id.is_null();) {
     if (!seen.insert(id).second)
-      return io_error("cannot read the history index: it contains a cycle; remove " +
-                      index_directory(repository));
+      return with_hint(io_error("cannot read the history index: it contains a cycle"),
+                       "remove " + index_directory(repository));
     ChainPosition position{find_part(repository, id), id, 0};
     if (!position.part && id == newest) {
       auto found = VXS_TRY(find_position(repository, id));

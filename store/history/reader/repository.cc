@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "store/base/error_text.hh"
 #include "store/base/text.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/format/layout_version.hh"
@@ -20,10 +21,11 @@ const char* type_name(git_object_t type) { return git_object_type2string(type); 
 /// `config`.
 Result<void> check_git_format(Env& env, const std::string& path) {
   if (env.exists(path + "/reftable/tables.list")) {
-    return io_error(fmt::format(
-        "cannot open the history repository {}: the ref format reftable is not supported\nhint: "
-        "make another copy with 'git clone --mirror --ref-format=files'",
-        path));
+    return with_hint(
+        io_error(fmt::format(
+            "cannot open the history repository {}: the ref format reftable is not supported",
+            path)),
+        "make another copy with 'git clone --mirror --ref-format=files'");
   }
   constexpr std::size_t kSha256Digits = 64;
   for (const char* const file : {"/refs/heads/main", "/packed-refs"}) {
@@ -31,11 +33,12 @@ Result<void> check_git_format(Env& env, const std::string& path) {
     std::string_view line = text;
     if (line.starts_with('#')) consume_until(line, '\n');
     if (line.find_first_not_of("0123456789abcdef") != kSha256Digits) continue;
-    return io_error(
-        fmt::format("cannot open the history repository {}: the object format SHA-256 is not "
-                    "supported\nhint: clone the original history, or import it into a repository "
-                    "made with 'git init --bare --object-format=sha1'",
-                    path));
+    return with_hint(
+        io_error(fmt::format(
+            "cannot open the history repository {}: the object format SHA-256 is not supported",
+            path)),
+        "clone the original history, or import it into a repository made with 'git init --bare "
+        "--object-format=sha1'");
   }
   return {};
 }
@@ -53,9 +56,9 @@ Result<Repository> Repository::open(const std::string& path, Index index) {
     const bool is_other_file =
         (error == ENOENT || error == ENOTDIR) && ::access(path.c_str(), F_OK) == 0;
     const char* const reason = is_other_file ? "not a bare Git repository" : std::strerror(error);
-    const std::string hint =
-        result.env_->exists(path + "/.git/HEAD") ? "; use " + path + "/.git" : "";
-    return io_error(fmt::format("cannot open the history repository {}: {}{}", path, reason, hint));
+    return with_hint(
+        io_error(fmt::format("cannot open the history repository {}: {}", path, reason), error),
+        result.env_->exists(path + "/.git/HEAD") ? "use " + path + "/.git" : "");
   }
   VXS_TRY(check_git_format(*result.env_, path));
   VXS_TRY(result.refresh());
@@ -67,7 +70,7 @@ Result<Repository> Repository::open(const std::string& path, Index index) {
       return bytes ? std::optional(*std::move(bytes)) : std::nullopt;
     };
     const auto supported = check_layout_version(path, *head, read);
-    if (!supported) return io_error(supported.error().message);
+    if (!supported) return with_kind(Error::Kind::kIo, supported.error());
   }
   return result;
 }
@@ -109,7 +112,8 @@ Result<ObjectId> Repository::ref(const std::string& name) const {
   const auto id =
       is_valid_name != 0 ? RepositoryFiles(*env_, path_, false).read_ref(name) : ObjectId{};
   if (!id)
-    return io_error(fmt::format("cannot read {} in {}: {}", name, path_, id.error().message));
+    return io_error(fmt::format("cannot read {} in {}: {}", name, path_, id.error().message),
+                    id.error().code);
   if (id->is_null()) return not_found(fmt::format("cannot find {} in {}", name, path_));
   return *id;
 }
@@ -133,7 +137,8 @@ Result<ObjectId> Repository::failed_head() const {
 Result<std::vector<GitRefName>> Repository::refs(std::string_view prefix) const {
   const auto names = RepositoryFiles(*env_, path_, false).ref_names(std::string(prefix));
   if (!names) {
-    return io_error(fmt::format("cannot list the refs of {}: {}", path_, names.error().message));
+    return io_error(fmt::format("cannot list the refs of {}: {}", path_, names.error().message),
+                    names.error().code);
   }
   std::vector<GitRefName> found;
   for (std::string name : *names) {

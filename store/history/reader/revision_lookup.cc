@@ -96,9 +96,9 @@ Result<ObjectId> find_state(const Repository& repository, const ObjectId& newest
   if (!done) return tl::make_unexpected(done.error());
   if (after_gap && !found.is_null()) {
     return not_found(
-        fmt::format("cannot read the tree at #{}: the history has a gap from #{} to #{}; run 'vxs "
-                    "show {}' for the reason",
-                    seq, after_gap->gap->first, after_gap->gap->last, after_gap->seq));
+        fmt::format("cannot read the tree at #{}: the history has a gap from #{} to #{}", seq,
+                    after_gap->gap->first, after_gap->gap->last),
+        fmt::format("run 'vxs show {}' for the reason", after_gap->seq));
   }
   return found;
 }
@@ -217,9 +217,9 @@ Result<ObjectId> resolve_revision(const Repository& repository, const Revision& 
   if (!found || !found->is_null()) return found;
   const auto oldest = VXS_TRY(find_oldest(repository, *head));
   return not_found(
-      fmt::format("cannot find {0}: revision is older than the history, which starts with #{1} at "
-                  "{2}; use {1} or a later revision",
-                  name, oldest.seq, format_local_time(oldest.time_us)));
+      fmt::format("cannot find {}: revision is older than the history, which starts with #{} at {}",
+                  name, oldest.seq, format_local_time(oldest.time_us)),
+      fmt::format("use {} or a later revision", oldest.seq));
 }
 
 Result<CommitHead> oldest_commit(const Repository& repository) {

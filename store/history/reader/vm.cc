@@ -58,10 +58,9 @@ std::string linked_uuid_in(const TreeView& tree, DomId domid) {
 }
 
 tl::unexpected<Error> vm_not_found(const Repository& repository, std::string_view text) {
-  return not_found(
-      fmt::format("cannot find VM '{}' in the history{}; run 'vxs vms' to list VMs (names come "
-                  "from /local/domain/N/name)",
-                  text, repository.shallow().empty() ? "" : " (older history has expired)"));
+  return not_found(fmt::format("cannot find VM '{}' in the history{}", text,
+                               repository.shallow().empty() ? "" : " (older history has expired)"),
+                   "run 'vxs vms' to list VMs (names come from /local/domain/N/name)");
 }
 
 /// A parsed VM argument. Unset fields match any VM.
@@ -355,8 +354,8 @@ class InstanceFinder {
     for (const Candidate& candidate : candidates)
       labels.push_back(vm_label(vm_name_in(tree, candidate.domid), candidate.domid));
     return invalid(
-        fmt::format("ambiguous VM {}: it matches {}; select one by its domid, as in dom{}",
-                    spec_.name, fmt::join(labels, ", "), candidates.front().domid));
+        fmt::format("ambiguous VM {}: it matches {}", spec_.name, fmt::join(labels, ", ")),
+        fmt::format("select one by its domid, as in dom{}", candidates.front().domid));
   }
 
   const Repository& repository_;

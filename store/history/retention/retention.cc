@@ -67,12 +67,12 @@ Result<void> Retention::pin(const std::string& name, const ObjectId& commit) {
   }
   const auto names = VXS_TRY(files_.ref_names(std::string(kPinRefPrefix)));
   if (std::ranges::binary_search(names, name)) {
-    return rejected("pin '" + name + "' already exists; remove it first or choose another name");
+    return rejected("pin '" + name + "' already exists", "remove it first or choose another name");
   }
   if (names.size() >= kMaxPins) {
     return rejected(
-        fmt::format("cannot create pin '{}': the limit of {} pins is reached; remove a pin first",
-                    name, kMaxPins));
+        fmt::format("cannot create pin '{}': the limit of {} pins is reached", name, kMaxPins),
+        "remove a pin first");
   }
   const EpochNumber number = VXS_TRY(epochs_.find(commit));
   if (number == 0)
@@ -83,10 +83,10 @@ Result<void> Retention::pin(const std::string& name, const ObjectId& commit) {
   if (number == epochs_.current().number || is_pinned(epochs_.current()))
     total += 2 * epoch_capacity();  // It still grows.
   if (!pinned_.contains(number) && total > max_size_ / kPinnedSizeDivisor) {
-    return rejected(
-        fmt::format("cannot create pin '{}': the pinned epochs would need up to {}, which is more "
-                    "than half of max-size; remove a pin or raise max-size in [history]",
-                    name, format_size(total)));
+    return rejected(fmt::format("cannot create pin '{}': the pinned epochs would need up to {}, "
+                                "which is more than half of max-size",
+                                name, format_size(total)),
+                    "remove a pin or raise max-size in [history]");
   }
   VXS_TRY(files_.write_ref(pin_ref(name), commit));
   pinned_.insert(number);

@@ -295,7 +295,7 @@ Result<bool> HistoryWriter::maintain() {
   if (result || result.error().kind != Error::Kind::kDamaged) return result;
   const auto found = VXS_TRY(repair_->find_damage());
   if (found.empty()) return result;
-  return request_repair(result.error().message, found);
+  return request_repair(result.error().text(), found);
 }
 
 Result<bool> HistoryWriter::run_maintenance_step() {

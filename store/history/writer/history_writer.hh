@@ -164,7 +164,7 @@ class HistoryWriter {
   template <typename T>
   Result<T> repair_on_damage(Result<T> result) {
     if (result || result.error().kind != Error::Kind::kDamaged) return result;
-    return request_repair(result.error().message, {});
+    return request_repair(result.error().text(), {});
   }
   /// Returns the error for the caller, which is also made fatal.
   tl::unexpected<Error> request_repair(const std::string& cause, std::set<EpochNumber> epochs);

@@ -63,7 +63,7 @@ Result<std::unique_ptr<Journal>> open_journal(Env& env, const JournalOptions& op
   if (recovery.damage() && !options.accept_damage) return tl::unexpected(*recovery.damage());
   if (replay.confirm) {
     if (auto confirmed = replay.confirm(tree, report); !confirmed) {
-      return io_error(std::move(confirmed.error().message), ECANCELED);
+      return io_error(confirmed.error().text(), ECANCELED);
     }
   }
 
@@ -75,7 +75,7 @@ Result<std::unique_ptr<Journal>> open_journal(Env& env, const JournalOptions& op
   // segments may already exceed the budget if the previous run had a larger one.
   store->raise_budget(store->bytes() + 2 * options.segment_bytes);
   if (recovery.damage()) {
-    report.damage = recovery.damage()->message;
+    report.damage = recovery.damage()->text();
     return MappedJournal::read_only(std::move(store), recovery.last_seq(),
                                     Error{Error::Kind::kIo, EIO, report.damage});
   }

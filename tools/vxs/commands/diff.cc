@@ -114,7 +114,7 @@ int run(Context& context, const DiffOptions& raw_options) {
   const auto report_revision = [&](Error error) {
     if (error.kind == Error::Kind::kInvalid && find_vm(*repository, options.from) &&
         find_vm(*repository, options.to)) {
-      error.message += "\nhint: to compare the starts of two VMs, add --starts";
+      error.hint = "to compare the starts of two VMs, add --starts";
     }
     return report(context, error);
   };
@@ -138,7 +138,7 @@ int run(Context& context, const DiffOptions& raw_options) {
   const auto to_node = to->find(path);
   if (!to_node) return report(context, to_node.error());
   if (!*from_node && !*to_node) {
-    return report(context, not_found(options.path + " does not exist at either revision" +
+    return report(context, not_found(options.path + " does not exist at either revision",
                                      vm_path_hint(*repository, options.path)));
   }
   const auto result = reader::diff_trees(*from, *to, path, [&](const reader::NodeChange& change) {

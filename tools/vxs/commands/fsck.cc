@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "daemon/client/query/queries.hh"
+#include "store/base/error_text.hh"
 #include "store/base/plural.hh"
 #include "store/history/reader/check.hh"
 #include "tools/vxs/commands/commands.hh"
@@ -41,7 +42,7 @@ class ProblemReporter {
       context_.out.write(Colour::kRed, component);
       context_.out.write(": " + finding.message + "\n");
       if (!finding.advice.empty()) {
-        context_.out.write(Colour::kDim, "    hint: ");
+        context_.out.write(Colour::kDim, fmt::format("    {}", kHintLabel));
         context_.out.write(finding.advice + "\n");
       }
     }
@@ -92,8 +93,8 @@ Result<bool> check_journal(const std::string& directory, const Location& locatio
   StateTree state(location.control_domid);
   const auto loaded = load_state(directory, state);
   if (!loaded) {
-    if (is_permission_error(loaded.error().message)) return tl::make_unexpected(loaded.error());
-    reporter.add("journal", {loaded.error().message, ""});
+    if (is_permission_error(loaded.error())) return tl::make_unexpected(loaded.error());
+    reporter.add("journal", {loaded.error().message, loaded.error().hint});
     return true;
   }
   if (loaded->is_fresh) {
@@ -119,9 +120,9 @@ Result<void> set_epochs_aside(const Location& location,
   const auto deadline = std::chrono::steady_clock::now() + 10min;
   while (env->exists(location.history_dir + "/vxenstored/repair-state")) {
     if (std::chrono::steady_clock::now() > deadline) {
-      return io_error(
-          "timed out after 10 min waiting for the repair, which continues in the daemon; see 'vxs "
-          "status'");
+      return with_hint(
+          io_error("timed out after 10 min waiting for the repair, which continues in the daemon"),
+          "see 'vxs status'");
     }
     std::this_thread::sleep_for(100ms);
   }

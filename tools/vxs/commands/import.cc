@@ -17,6 +17,7 @@
 #include "daemon/process/instance.hh"
 #include "daemon/process/journal_directory.hh"
 #include "protocol/ring_page.hh"
+#include "store/base/error_text.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/journal/checkpoint/checkpoint.hh"
@@ -53,12 +54,11 @@ bool has_contents(const std::string& directory) {
 /// journal or history for a newer state than the imported one.
 Result<void> check_directories_empty(const std::string& journal, const std::string& history) {
   for (const std::string& directory : {journal, history}) {
-    if (const auto denied = read_permission_error(directory)) return io_error(*denied);
+    if (const auto denied = read_permission_error(directory)) return tl::unexpected(*denied);
     if (!has_contents(directory)) continue;
-    return rejected(
-        fmt::format("cannot import: {} is not empty; run 'vxs stop' and move the directory away, "
-                    "or use --journal-dir and --state-dir to import elsewhere",
-                    directory));
+    return rejected(fmt::format("cannot import: {} is not empty", directory),
+                    "run 'vxs stop' and move the directory away, or use --journal-dir and "
+                    "--state-dir to import elsewhere");
   }
   return {};
 }
@@ -70,7 +70,7 @@ Result<std::optional<process::FileLock>> lock_journal_directory(const std::strin
   std::error_code ignored;  // If the directory is inaccessible, writing to it reports the error.
   if (!std::filesystem::exists(path, ignored)) return std::nullopt;
   auto lock = process::FileLock::acquire(path, "journal directory lock");
-  if (!lock) return rejected(lock.error().message);
+  if (!lock) return with_kind(Error::Kind::kRejected, lock.error());
   return std::optional(*std::move(lock));
 }
 
@@ -78,7 +78,7 @@ Result<std::optional<process::FileLock>> lock_journal_directory(const std::strin
 Result<std::string> read_import_input(const std::string& path) {
   if (path != "-") {
     auto bytes = make_posix_env()->read_file(path);
-    if (!bytes) return io_error(bytes.error().message);
+    if (!bytes) return with_kind(Error::Kind::kIo, bytes.error());
     return *std::move(bytes);
   }
   if (::isatty(STDIN_FILENO) == 1) {
@@ -106,11 +106,10 @@ Result<migration::ImportResult> read_stream(const std::string& path, StateTree& 
     const auto format =
         migration::looks_like_saved_state(bytes) ? std::nullopt : ingest::detect_format(bytes);
     const std::string cause =
-        format ? fmt::format("it is {}; hint: use 'vxs ingest' to create a history from it",
-                             ingest::format_name(*format))
-               : imported.error().message;
-    return io_error(
-        fmt::format("cannot import {}: {}", path == "-" ? "standard input" : path, cause));
+        format ? fmt::format("it is {}", ingest::format_name(*format)) : imported.error().message;
+    return with_hint(
+        io_error(fmt::format("cannot import {}: {}", path == "-" ? "standard input" : path, cause)),
+        format ? "use 'vxs ingest' to create a history from it" : "");
   }
   migration::finalise_offline_import(state.tree(), options, *imported);
   return std::move(*imported);
@@ -121,7 +120,7 @@ Result<void> write_state(const std::string& directory, StateTree& state,
                          const migration::ImportResult& imported, ConnectionId last_connection) {
   const auto env = make_posix_env();
   if (const auto created = process::prepare_journal_directory(directory); !created) {
-    return io_error(created.error().message);
+    return with_kind(Error::Kind::kIo, created.error());
   }
   store::CheckpointMeta meta;
   meta.seq = options.seq;
@@ -132,7 +131,7 @@ Result<void> write_state(const std::string& directory, StateTree& state,
   meta.is_imported = true;
   const auto written =
       store::write_checkpoint(*env, directory, meta, state.tree(), imported.system);
-  if (!written) return io_error(written.error().message);
+  if (!written) return with_kind(Error::Kind::kIo, written.error());
   return {};
 }
 

@@ -96,8 +96,8 @@ class NewHistory final : public ingest::HistorySink {
     for (unsigned number = 2; ::mkdir(path_.c_str(), 0700) != 0; ++number) {
       if (errno != EEXIST) return os_error("cannot create", path_, errno);
       if (!may_number_) {
-        return rejected("cannot create " + path_ +
-                        ": it already exists; hint: remove it or choose another --output");
+        return rejected("cannot create " + path_ + ": it already exists",
+                        "remove it or choose another --output");
       }
       path_ = fmt::format("{}-{}.git", stem, number);
     }
@@ -239,8 +239,8 @@ int run(Context& context, const IngestArguments& arguments) {
     const std::string name = path == "-" ? "standard input" : path;
     if (store::migration::looks_like_saved_state(file->text())) {
       return report(context, rejected("cannot ingest " + name +
-                                      ": it is the saved state of a daemon, not a dump or log; "
-                                      "hint: use 'vxs import' to create a store from it"));
+                                          ": it is the saved state of a daemon, not a dump or log",
+                                      "use 'vxs import' to create a store from it"));
     }
     inputs.push_back({.name = name, .text = file->text()});
     total_bytes += file->text().size();

@@ -25,18 +25,18 @@ int run(Context& context, const MetricsOptions& options) {
         resolve_location(context.common, StateDirAccess::kAvoid, InvalidFiles::kSalvage);
     if (!location) return report(context, location.error());
     if (const auto denied = client::connect_permission_error(location->socket)) {
-      return report(context, {Error::Kind::kIo, 0, *denied});
+      return report(context, *denied);
     }
     const auto render = [&context] {
       const auto health = take_health_snapshot(context.common);
-      if (!health) print_error(health.error().message);
+      if (!health) print_error(health.error());
       return health ? format_metrics(*health) : std::string();
     };
     return report(context, web::serve_metrics(options.listen, render).error());
   }
   const auto health = take_health_snapshot(context.common);
   if (!health) return report(context, health.error());
-  for (const std::string& denied : health->permission_errors) print_error(denied);
+  for (const Error& denied : health->permission_errors) print_error(denied);
   context.out.write(format_metrics(*health));
   return kExitOk;
 }

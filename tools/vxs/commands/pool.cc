@@ -3,7 +3,6 @@
 
 #include <cerrno>
 #include <cstdlib>
-#include <cstring>
 #include <iostream>
 #include <string>
 #include <vector>
@@ -36,10 +35,10 @@ int run(Context& context, const PoolOptions& options) {
   setenv("PATH", ((path == nullptr ? "/usr/bin:/bin" : path) + std::string(":/usr/sbin")).c_str(),
          1);
   execvp(kProgram, argv.data());
-  const int error = errno;
-  std::cerr << "vxs: cannot execute " << kProgram << ": " << std::strerror(error)
-            << "\nhint: vxs pool needs " << kProgram
-            << ", which is packaged separately because it depends on gRPC\n";
+  Error error = os_error("cannot execute", kProgram, errno).value();
+  error.hint = std::string("vxs pool needs ") + kProgram +
+               ", which is packaged separately because it depends on gRPC";
+  print_error(error);
   return kExitUnavailable;
 }
 

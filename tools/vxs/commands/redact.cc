@@ -107,8 +107,9 @@ class Redactor {
     // Even without any epoch, this deletes the copies that `git gc` has made.
     VXS_TRY(run_epoch_command(location_, "drop", numbers));
     if (const auto verified = verify(); !verified) {
-      return io_error("cannot verify the redaction: " + verified.error().message +
-                      "; repeat the command");
+      return with_hint(io_error("cannot verify the redaction: " + verified.error().message,
+                                verified.error().code),
+                       "repeat the command");
     }
     return numbers.size();
   }

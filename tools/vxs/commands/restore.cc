@@ -491,15 +491,14 @@ Result<RestoreSource> read_source(const Context& context, const RestoreOptions& 
   const auto tree = VXS_TRY(tree_at(repository, commit, target));
   if (is_first_attempt) VXS_TRY(warn_if_stale(tree, target.path));
   if (target.path.starts_with('@')) {
-    return invalid(
-        "cannot restore " + target.path +
-        ": special nodes have no value; use xenstore-chmod to set their watch permissions");
+    return invalid("cannot restore " + target.path + ": special nodes have no value",
+                   "use xenstore-chmod to set their watch permissions");
   }
   OldTreeReader old_reader(repository, head_commit.tree, tree);
   auto nodes = old_reader.read(target.path);
   if (!nodes) {
-    return tl::unexpected(Error{nodes.error().kind, 0,
-                                nodes.error().message + vm_path_hint(repository, options.path)});
+    if (!nodes.error().hint.empty()) return tl::unexpected(nodes.error());
+    return with_hint(nodes.error(), vm_path_hint(repository, options.path));
   }
   auto writers = VXS_TRY(LaterWriters::read(repository, head, target.path, old_commit.seq));
   auto domains =
@@ -589,10 +588,13 @@ int run(Context& context, const RestoreOptions& options) {
     if (!exit_code) return report(context, exit_code.error());
     if (*exit_code) return **exit_code;
   }
-  return report(context, io_error(fmt::format(
-                             "cannot restore {0}: the transaction conflicted {1} times and nothing "
-                             "was changed; run 'vxs log --follow {0}' to see the other writers",
-                             options.path, kMaxAttempts)));
+  return report(
+      context,
+      with_hint(
+          io_error(fmt::format(
+              "cannot restore {}: the transaction conflicted {} times and nothing was changed",
+              options.path, kMaxAttempts)),
+          fmt::format("run 'vxs log --follow {}' to see the other writers", options.path)));
 }
 
 }  // namespace

@@ -32,9 +32,9 @@ Result<ShowTarget> find_commit(const reader::Repository& repository, const std::
   const auto commit = VXS_TRY(reader::skip_markers(repository, id));
   if (commit.is_boundary && !commit.gap) {
     return not_found(
-        fmt::format("cannot show {0}: older history has expired, and only the tree of #{1} "
-                    "remains; run 'vxs ls --at {1}' to list it",
-                    text, commit.seq));
+        fmt::format("cannot show {}: older history has expired, and only the tree of #{} remains",
+                    text, commit.seq),
+        fmt::format("run 'vxs ls --at {}' to list it", commit.seq));
   }
   return ShowTarget{commit.id, by_seq ? revision.seq : 0};
 }

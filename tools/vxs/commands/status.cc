@@ -201,12 +201,12 @@ class SummaryWriter {
     } else if (health_.is_ha_store()) {
       row("history", history ? describe_history(*history) : "none on this host");
     } else if (health_.is_state_dir_hung) {
-      row("history", history.error().message);
+      row("history", history.error().text());
     } else {
       const FileTotals segments = count_journal_files(health_, "segment-");
       row("journal", fmt::format("{}, {} in {}", plural(segments.count, "segment"),
                                  format_size(segments.bytes), health_.journal_dir));
-      row("history", history ? describe_history(*history) : history.error().message);
+      row("history", history ? describe_history(*history) : history.error().text());
     }
     if (!health_.daemon) write_retention();
     if (health_.replicator) write_replicator(*health_.replicator);
@@ -371,10 +371,7 @@ int run(Context& context, const StatusOptions& options) {
   const auto health = take_health_snapshot(context.common);
   if (!health) return report(context, health.error());
   const auto& daemon = health->daemon;
-  const auto history = inspect_history(*health).map_error([](Error error) {
-    error.message = with_permission_hint(std::move(error.message));
-    return error;
-  });
+  const auto history = inspect_history(*health).map_error(with_permission_hint);
   if (!context.common.repository.empty() && is_copy_of_history(*health) && !context.json() &&
       !options.all) {
     const auto written = history.and_then(
@@ -388,10 +385,10 @@ int run(Context& context, const StatusOptions& options) {
   json["vxs_version"] = std::string(vxs::version());
   json["problems"] = problems_json(problems);
   json["daemon"] = daemon ? status_json(*daemon) : Json();
-  json["daemon_error"] = daemon ? Json() : Json(daemon.error().message);
+  json["daemon_error"] = daemon ? Json() : Json(daemon.error().text());
   json["journal"] = journal_files_json(*health);
   json["history"] = history ? history_files_json(*history, health->history_reach) : Json();
-  json["history_error"] = history ? Json() : Json(history.error().message);
+  json["history_error"] = history ? Json() : Json(history.error().text());
   json["replication"] = replicator ? status_json(*replicator) : Json();
   json["ha_store"] = ha_member ? status_json(*ha_member) : Json();
   if (context.json()) {
@@ -408,7 +405,7 @@ int run(Context& context, const StatusOptions& options) {
     SummaryWriter(context.out, *health).write(history);
   }
   context.out.flush();
-  for (const std::string& denied : health->permission_errors) print_error(denied);
+  for (const Error& denied : health->permission_errors) print_error(denied);
   if (!daemon && !history && !health->is_ha_store()) return kExitUnavailable;
   if (std::ranges::any_of(problems, &Problem::is_critical)) return kExitFailure;
   return health->permission_errors.empty() ? kExitOk : kExitUnavailable;

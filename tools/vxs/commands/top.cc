@@ -73,7 +73,7 @@ void print_overview_requests(Context& context, const TopOptions& options) {
       print_top_requests(context, AuthorFilter(options.selection.by), options.rows());
   if (printed && !context.json()) context.out.write("\n");
   if (!printed && client::is_unresponsive_error(printed.error()))
-    print_error("warning: cannot show the request counters: " + printed.error().message);
+    print_warning("cannot show the request counters", printed.error());
 }
 
 Result<void> print_top_view(Context& context, const TopOptions& options) {

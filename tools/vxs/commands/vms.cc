@@ -112,7 +112,7 @@ class VmLister {
     const auto source = VXS_TRY(reader::history_source(repository_));
     if (options_.orphans && source.is_partial) {
       return not_found(
-          "cannot identify orphaned nodes: partial input does not show which domains exist\nhint: "
+          "cannot identify orphaned nodes: partial input does not show which domains exist",
           "ingest the complete output of 'xenstore-ls -fp'");
     }
     if (options_.orphans && options_.vm.empty()) return not_found("no orphaned nodes");

@@ -148,7 +148,7 @@ class Waiter {
     std::optional<std::string> value;
     if (!path.empty()) {
       auto result = client::read_node(store_.get(), path);
-      if (!result) error_ = result.error().message;
+      if (!result) error_ = result.error().text();
       if (result) value = *std::move(result);
     }
     const std::lock_guard lock(observation_.mutex);

@@ -26,7 +26,7 @@
 namespace vxs::tools {
 namespace {
 
-constexpr std::string_view kEndedWatchesHint = "; use --all to include those that have ended";
+constexpr const char* kEndedWatchesHint = "use --all to include those that have ended";
 
 struct WatchesOptions {
   std::string path, author, revision;
@@ -96,8 +96,7 @@ int list_live_watches(Context& context, const WatchesOptions& options) {
   auto watchers = client::query_watchers(location->socket, path);
   if (!watchers) return report(context, watchers.error());
   if (watchers->empty()) {
-    return report(context, {Error::Kind::kNotFound, 0,
-                            "no watches match " + path + std::string(kEndedWatchesHint)});
+    return report(context, not_found("no watches match " + path, kEndedWatchesHint));
   }
   if (!context.json()) {
     TerminalLine(context.out)
@@ -276,13 +275,14 @@ Result<void> list_recorded_watches(Context& context, const WatchesOptions& optio
   std::string message = "no matching watches";
   if (!options.path.empty()) {
     const std::string hint = vm_path_hint(repository, options.path);
-    if (!hint.empty()) return not_found(message + " on the path " + options.path + hint);
+    if (!hint.empty()) return not_found(message + " on the path " + options.path, hint);
   }
   if (!has_revision && !repository.trusts_index()) {
     message += fmt::format(" up to #{}, where this copy ends", commit.message.newest_seq());
   }
   if (all) return no_results(repository, {}, message);
-  return not_found(message.append(has_revision ? " at this revision" : kEndedWatchesHint));
+  return has_revision ? not_found(message + " at this revision")
+                      : not_found(message, kEndedWatchesHint);
 }
 
 int run(Context& context, const WatchesOptions& options) {

@@ -76,11 +76,12 @@ Result<std::set<std::string>> select_devices(const diagnosis::Diagnosis& diagnos
 Result<Instance> find_instance(const Investigator& investigator, const std::string& vm) {
   auto instance = investigator.find(vm);
   if (instance || instance.error().kind != Error::Kind::kNotFound) return instance;
-  return not_found(instance.error().message +
-                   "\nhint: a start that fails before the domain is named leaves little or no "
-                   "trace in Xenstore, "
-                   "for example if the name is in use or the configuration is invalid; run 'vxs "
-                   "why' and read the toolstack's output");
+  const std::string& hint = instance.error().hint;
+  return with_hint(instance.error(),
+                   (hint.empty() ? "a" : hint + ". A") +
+                       " start that fails before the domain is named leaves little or no trace in "
+                       "Xenstore, for example if the name is in use or the configuration is "
+                       "invalid; run 'vxs why' and read the toolstack's output");
 }
 
 Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
@@ -134,8 +135,9 @@ class HostOverview {
     if (problems_.empty() && head.source().is_excerpt()) {
       return not_found(
           fmt::format("cannot diagnose the host: the input shows {} and no failure, but it is "
-                      "partial\nhint: {}",
-                      plural(vm_count_, "VM"), diagnosis::kCompleteInputHint));
+                      "partial",
+                      plural(vm_count_, "VM")),
+          std::string(diagnosis::kCompleteInputHint));
     }
     std::ranges::stable_sort(problems_, std::greater<>(), [](const Instance& instance) {
       return std::pair(instance.diagnosis.verdict(), instance.diagnosis.findings.front().at.seq);

@@ -7,6 +7,7 @@
 
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
+#include "store/base/error_text.hh"
 #include "store/base/result.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/context/exit_code.hh"
@@ -43,24 +44,25 @@ bool is_foreign_repository(const reader::Repository& repository) {
 
 Result<reader::Repository> open_repository(const std::string& path,
                                            reader::Repository::Index index) {
-  constexpr std::string_view kHint =
-      "\nhint: select a history with 'vxs --repository DIR COMMAND', or create one from a log or "
+  constexpr const char* kHint =
+      "select a history with 'vxs --repository DIR COMMAND', or create one from a log or "
       "dump with 'vxs ingest FILE'";
   auto repository = reader::Repository::open(path, index);
   if (repository) {
     if (!is_foreign_repository(*repository)) return repository;
-    return io_error(
-        fmt::format("cannot open the history repository {}: it is a Git repository, but not a "
-                    "Xenstore history{}",
-                    path, kHint));
+    return with_hint(io_error(fmt::format(
+                         "cannot open the history repository {}: it is a Git repository, but not a "
+                         "Xenstore history",
+                         path)),
+                     kHint);
   }
   std::error_code ignored;
   const auto type = std::filesystem::status(path, ignored).type();
   if (type == std::filesystem::file_type::not_found) {
-    repository.error().message += kHint;
+    repository.error().hint = kHint;
   } else if (type == std::filesystem::file_type::regular) {
-    repository.error().message +=
-        "\nhint: create a history from a log or dump with 'vxs ingest FILE', or from a bundle with "
+    repository.error().hint =
+        "create a history from a log or dump with 'vxs ingest FILE', or from a bundle with "
         "'git clone --mirror FILE'";
   }
   return repository;
@@ -78,7 +80,7 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
         describe_ha_member(*member),
         member->has_leader() ? "; run this command on " + member->leader.value_or("") : ""));
   } else if (const auto result = sync_history(location.history_dir); !result) {
-    print_error("warning: recent changes may be missing: " + result.error().message);
+    print_warning("recent changes may be missing", result.error());
   } else {
     is_synced = *result;
     is_copy = !*result && (!location.is_own_history || !context.common.state_dir.empty());
@@ -187,23 +189,28 @@ Result<ResolvedPath> resolve_path(const reader::Repository& repository, const st
 std::string vm_path_hint(const reader::Repository& repository, std::string_view text) {
   const bool is_vm =
       text.find_first_of("/:") == std::string_view::npos && find_vm(repository, text);
-  return is_vm ? fmt::format("; did you mean '{}:'?", text) : "";
+  return is_vm ? fmt::format("did you mean '{}:'?", text) : "";
 }
 
 Result<void> check_replaceable(const std::string& path) {
   std::error_code ignored;  // Writing the file reports any error.
   const auto status = std::filesystem::symlink_status(path, ignored);
   if (!std::filesystem::exists(status) || std::filesystem::is_regular_file(status)) return {};
-  return io_error("cannot write " + path + ": not a regular file; use - for standard output");
+  return with_hint(io_error("cannot write " + path + ": not a regular file"),
+                   "use - for standard output");
 }
 
-void print_error(const std::string& message) {
-  std::cerr << "vxs: " << printable(with_permission_hint(message)) << '\n';
+void print_error(const std::string& message) { std::cerr << "vxs: " << printable(message) << '\n'; }
+
+void print_error(const Error& error) { print_error(error_lines(with_permission_hint(error))); }
+
+void print_warning(const std::string& effect, const Error& cause) {
+  print_error(with_context("warning: " + effect, cause).value());
 }
 
 int report(Context& context, const Error& error) {
   context.out.flush();
-  print_error(error.message);
+  print_error(error);
   switch (error.kind) {
     case Error::Kind::kNotFound:
     case Error::Kind::kRejected:

@@ -66,7 +66,7 @@ struct ResolvedPath {
 /// Returns the errors of canonical_path() and find_vm().
 [[nodiscard]] Result<ResolvedPath> resolve_path(const reader::Repository& repository,
                                                 const store::ObjectId& head, std::string_view text);
-/// Returns "; did you mean 'web1:'?" if the PATH argument `text` is the name of a VM, otherwise "".
+/// Returns "did you mean 'web1:'?" if the PATH argument `text` is the name of a VM, otherwise "".
 [[nodiscard]] std::string vm_path_hint(const reader::Repository& repository, std::string_view text);
 /// Returns the tree of `commit`, or an empty tree if `resolved` names a domain instance that does
 /// not exist in that commit.
@@ -82,8 +82,12 @@ struct ResolvedPath {
 /// else would destroy a device, FIFO or symbolic link. Errors: kIo.
 [[nodiscard]] Result<void> check_replaceable(const std::string& path);
 
-/// Prints "vxs: <message>" on stderr, with the hint for permission errors (permission.hh).
+/// Prints "vxs: <message>" on stderr.
 void print_error(const std::string& message);
+/// Also prints the hint on its own line, including the one for permission errors (permission.hh).
+void print_error(const Error& error);
+/// Like print_error(), but starts with "warning: <effect>: ".
+void print_warning(const std::string& effect, const Error& cause);
 /// Flushes the output, prints the error on stderr and returns the corresponding exit code.
 int report(Context& context, const Error& error);
 /// Reports the result of a function such as not_found().

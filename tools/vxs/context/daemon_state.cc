@@ -2,6 +2,7 @@
 
 #include <filesystem>
 
+#include "store/base/error_text.hh"
 #include "store/base/read_text.hh"
 #include "store/base/text.hh"
 #include "store/journal/recovery/load_state.hh"
@@ -28,7 +29,7 @@ StateTree::StateTree(DomId control_domid)
 
 Result<store::RecoveryReport> load_state(const std::string& directory, StateTree& state) {
   // Check the permissions first, so that an inaccessible journal is not mistaken for an absent one.
-  if (const auto denied = read_permission_error(directory)) return io_error(*denied);
+  if (const auto denied = read_permission_error(directory)) return tl::unexpected(*denied);
   // Retry, because a running daemon deletes old files when it writes a checkpoint, so a file can
   // disappear while the state is being loaded.
   constexpr int kMaxAttempts = 5;
@@ -40,7 +41,7 @@ Result<store::RecoveryReport> load_state(const std::string& directory, StateTree
     const auto loaded =
         store::load_state(*env, directory, current_boot_id(), state.perms(), state.tree(), report);
     if (loaded) return report;
-    if (attempt == kMaxAttempts) return io_error(loaded.error().message);
+    if (attempt == kMaxAttempts) return with_kind(Error::Kind::kIo, loaded.error());
   }
 }
 

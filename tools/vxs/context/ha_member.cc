@@ -28,7 +28,9 @@ std::optional<client::ReplicatorStatus> read_ha_member(const std::string& socket
   const auto file = client::replicator_status_path(std::filesystem::path(socket).parent_path());
   status.emplace();
   status->role = client::ReplicatorStatus::kStandby;
-  status->error = read_permission_error(file).value_or("vxenstored-replicate is not running");
+  const auto denied = read_permission_error(file);
+  status->error =
+      denied ? with_permission_hint(*denied).text() : "vxenstored-replicate is not running";
   return status;
 }
 

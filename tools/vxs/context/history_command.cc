@@ -31,7 +31,7 @@ std::string direct_daemon_socket(const Location& location) {
 }
 
 tl::unexpected<Error> daemon_required(const Error& error) {
-  if (is_permission_error(error.message)) return tl::unexpected(error);
+  if (is_permission_error(error)) return tl::unexpected(error);
   return io_error(error.message +
                   "; start vxenstored first, because only the daemon can modify the history");
 }
@@ -55,12 +55,14 @@ Result<void> run_history_command(const Location& location, const std::vector<std
     reply = VXS_TRY(send_history_request(location, {"status", command_id}));
     if (reply == "done") return {};
     if (reply == "unknown")
-      return io_error("the daemon restarted before the command finished; repeat the command");
+      return with_hint(io_error("the daemon restarted before the command finished"),
+                       "repeat the command");
     if (Clock::now() > deadline) {
-      return io_error(fmt::format(
-          "timed out after {} s waiting for the history writer; the command stays queued and runs "
-          "when the history resumes. See 'vxs status' and the daemon's log",
-          kHistoryCommandTimeout.count()));
+      return with_hint(
+          io_error(fmt::format("timed out after {} s waiting for the history writer; the command "
+                               "stays queued and runs when the history resumes",
+                               kHistoryCommandTimeout.count())),
+          "see 'vxs status' and the daemon's log");
     }
     std::this_thread::sleep_for(kPollInterval);
   }

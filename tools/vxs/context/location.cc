@@ -14,6 +14,7 @@
 #include "daemon/config/salvage.hh"
 #include "daemon/config/settings.hh"
 #include "store/base/env.hh"
+#include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/text.hh"
@@ -80,8 +81,8 @@ Result<Location> resolve_location(const CommonOptions& common, StateDirAccess ac
         [&](const config::ConfigFiles& files) { return resolve(files).has_value(); }));
   }
   if (!config) {
-    const std::string& text = config.error().message;
-    return is_permission_error(text) ? io_error(text) : invalid(text);
+    return with_kind(is_permission_error(config.error()) ? Error::Kind::kIo : Error::Kind::kInvalid,
+                     config.error());
   }
   if (common.state_dir.empty() && common.config.empty() && common.repository.empty()) {
     VXS_TRY(check_daemon_is_local(config->socket_path));

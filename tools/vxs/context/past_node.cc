@@ -55,7 +55,7 @@ Result<PastNode> find_past_node(const reader::Repository& repository, const std:
   const std::string message =
       path + " does not exist" + (revision.empty() ? "" : " at revision " + revision);
   const auto removal = VXS_TRY(find_removal(repository, commit, target));
-  if (!removal) return not_found(message + vm_path_hint(repository, path));
+  if (!removal) return not_found(message, vm_path_hint(repository, path));
   const Seq last_seq = VXS_TRY(reader::read_commit_head(repository, removal->first_parent)).seq;
   const bool is_destroyed = target.vm.to_seq != ~Seq{0};
   if (is_destroyed && revision.empty() && if_destroyed == IfDestroyed::kUseLastState) {
@@ -65,8 +65,8 @@ Result<PastNode> find_past_node(const reader::Repository& repository, const std:
     if (last) return *std::move(last);
   }
   return not_found(
-      fmt::format("{}: it has been removed; use '--at {}' for its last state, or run 'vxs log {}'",
-                  message, last_seq, path));
+      fmt::format("{}: it has been removed", message),
+      fmt::format("use '--at {}' for its last state, or run 'vxs log {}'", last_seq, path));
 }
 
 }  // namespace vxs::tools

@@ -100,8 +100,8 @@ Result<Instance> Investigator::find(const std::string& vm) const {
         return !result;
       }));
   if (result) return *std::move(result);
-  return not_found(fmt::format(
-      "cannot find dom{0} in the history; for a VM named {0}, write {0}/DOMID", found.domid));
+  return not_found(fmt::format("cannot find dom{} in the history", found.domid),
+                   fmt::format("for a VM named {0}, write {0}/DOMID", found.domid));
 }
 
 Result<void> Investigator::for_each(

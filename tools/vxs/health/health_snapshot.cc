@@ -167,7 +167,7 @@ Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
   if (!health.is_state_dir_hung)
     location = VXS_TRY(resolve_location(common, StateDirAccess::kAllow, InvalidFiles::kSalvage));
   query_processes(health);
-  if (!health.daemon && is_permission_error(health.daemon.error().message)) {
+  if (!health.daemon && is_permission_error(health.daemon.error())) {
     return tl::unexpected(health.daemon.error());
   }
   const client::Status* const daemon = health.daemon ? &*health.daemon : nullptr;

@@ -63,7 +63,7 @@ struct HealthSnapshot {
   DiskSpace history_space, journal_space;  ///< `total_crashes` is 0 if unknown
   /// An error message for each file or directory that this user may not read. The snapshot is
   /// incomplete if there are any.
-  std::vector<std::string> permission_errors;
+  std::vector<Error> permission_errors;
   /// In a snapshot of a host's own store: the HA store, if this host is a member of one.
   std::shared_ptr<const HealthSnapshot> ha_store;
 

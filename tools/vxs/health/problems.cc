@@ -75,17 +75,17 @@ class ProblemFinder {
   }
 
   void check_daemon_down(const Error& error) {
-    if (error.message == client::not_vxenstored_error(health_.location.socket)) {
-      add("daemon-down", error.message + ".",
+    if (error.text() == client::not_vxenstored_error(health_.location.socket)) {
+      add("daemon-down", error.text() + ".",
           "Xenstore works, but no history is recorded. Run 'vxenstored-enable' to switch to "
           "vxenstored without disconnecting clients or guests.");
     } else if (client::is_unresponsive_error(error)) {
-      add("daemon-down", error.message + ".",
+      add("daemon-down", error.text() + ".",
           "The daemon or its supervisor is running, and stopping it would disconnect all clients. "
           "See 'journalctl -t xenstored'. If the daemon cannot accept clients, close idle ones "
           "('ss -xp' lists them) or shut down a domain.");
     } else {
-      add("daemon-down", error.message + ".",
+      add("daemon-down", error.text() + ".",
           "Xenstore requests block or fail until the daemon is back; guests keep running. See "
           "'journalctl -t xenstored'. " +
               health_.restart_advice.start_daemon);
@@ -108,8 +108,7 @@ class ProblemFinder {
           "few seconds. Check etcd, and 'journalctl -u vxenstored-ha' on each member.");
     } else if (member.is_serving() && !health_.daemon) {
       add("ha-member-down",
-          fmt::format("This host is the HA store's leader, but {}.",
-                      health_.daemon.error().message),
+          fmt::format("This host is the HA store's leader, but {}.", health_.daemon.error().text()),
           "Another member takes over if the daemon does not recover. See 'journalctl -u "
           "vxenstored-ha'.");
     } else if (member.leader_unreachable == true) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "protocol/path.hh"
+#include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/base/text.hh"
@@ -515,10 +516,10 @@ class DumpParser {
         return !is_full_;
       });
     } else {
-      warnings_.add(group_.front().line,
-                    "skipped " + plural(group_.size(), "indented node") +
-                        " whose location is unknown" +
-                        (group_break_ == Break::kListing ? "; hint: use --root" : ""));
+      warnings_.add(
+          group_.front().line,
+          hinted("skipped " + plural(group_.size(), "indented node") + " whose location is unknown",
+                 group_break_ == Break::kListing ? "use --root" : ""));
       // Text that is not near a listing, such as a VM's configuration, may just look like one.
       if (group_break_ != Break::kListing)
         damage_end_ = std::max(damage_end_, group_.back().index + 1);
@@ -533,9 +534,11 @@ class DumpParser {
     if (last_line_.input == nullptr) {
       starts_at_top_ = path.rfind('/') == 0;
       if (first_ != 0) {
-        warnings_.add(entry.line,
-                      "the input has several dumps from different moments; skipped everything "
-                      "before this line; hint: ingest each dump separately");
+        warnings_.add(
+            entry.line,
+            hinted("the input has several dumps from different moments; skipped everything "
+                   "before this line",
+                   "ingest each dump separately"));
         warnings_.note(store::Caveat::kSuperseded);
       }
     } else if (entry.starts_listing) {

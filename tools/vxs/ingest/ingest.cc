@@ -85,9 +85,9 @@ Result<IngestReport> ingest_dump(const std::vector<Input>& inputs, const IngestO
   source.caveats = warnings.caveats();
   const std::size_t nodes = state.tree.node_count() - 1;
   if (nodes == 0) {
-    return rejected("cannot ingest " + inputs.front().name +
-                    ": the location of its nodes is unknown; hint: name the path that xenstore-ls "
-                    "listed with --root, or use the output of 'xenstore-ls -f'");
+    return rejected(
+        "cannot ingest " + inputs.front().name + ": the location of its nodes is unknown",
+        "name the path that xenstore-ls listed with --root, or use the output of 'xenstore-ls -f'");
   }
   VXS_TRY(sink.open({.boot_id = store::ingested_boot_id(source, 1),
                      .tree = state.tree,
@@ -197,10 +197,10 @@ Result<IngestReport> ingest(const std::vector<Input>& inputs, const IngestOption
       continue;
     }
     if (format && format != detected) {
-      return rejected(
-          "cannot ingest files of different formats together: " + readable.front().name + " is " +
-          std::string(format_name(*format)) + ", and " + input.name + " is " +
-          std::string(format_name(*detected)) + "; hint: ingest each into a history of its own");
+      return rejected("cannot ingest files of different formats together: " +
+                          readable.front().name + " is " + std::string(format_name(*format)) +
+                          ", and " + input.name + " is " + std::string(format_name(*detected)),
+                      "ingest each into a history of its own");
     }
     format = detected;
     readable.push_back(input);

@@ -1,21 +1,21 @@
-// Permission errors. Every layer below vxs reports a failed system call as "<context>: <strerror>",
-// so these errors are recognised in one place, by their text.
+// Permission errors, which are recognised by Error::code.
 #pragma once
 
 #include <optional>
 #include <string>
-#include <string_view>
+
+#include "store/base/result.hh"
 
 namespace vxs::tools {
 
-/// True if `message` reports EACCES or EPERM.
-[[nodiscard]] bool is_permission_error(std::string_view message);
+/// True if `error` is EACCES or EPERM.
+[[nodiscard]] bool is_permission_error(const Error& error);
 
-/// Rewords EACCES and EPERM as "permission denied; run as root", unless this process is root.
-[[nodiscard]] std::string with_permission_hint(std::string message);
+/// Gives a permission error the hint "run as root", unless this process is root.
+[[nodiscard]] Error with_permission_hint(Error error);
 
-/// Returns an error message if this user lacks permission to read `path`. Other failures, such as a
+/// Returns an error if this user lacks permission to read `path`. Other failures, such as a
 /// missing file, are ignored.
-[[nodiscard]] std::optional<std::string> read_permission_error(const std::string& path);
+[[nodiscard]] std::optional<Error> read_permission_error(const std::string& path);
 
 }  // namespace vxs::tools

@@ -56,8 +56,8 @@ Result<bool> is_vm_operand(const reader::Repository& repository, const std::stri
   const auto revision = reader::parse_simple_revision(text);
   const bool is_time = revision && revision->kind == reader::Revision::Kind::kTime;
   if (!is_time && !find_revision(repository, text)) return true;
-  return invalid(fmt::format(
-      "ambiguous argument '{0}': both a VM and a revision; use '--vm {0}' or '--until {0}'", text));
+  return invalid(fmt::format("ambiguous argument '{}': both a VM and a revision", text),
+                 fmt::format("use '--vm {0}' or '--until {0}'", text));
 }
 
 /// Distinguishes "vif0" and "vif/0" from a path, including those of dom0 that concern a VM.

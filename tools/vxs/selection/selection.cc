@@ -51,11 +51,11 @@ Result<Op> parse_op_option(std::string_view op) {
     if (name == op) return choice;
     names.push_back(name);
     if (synonyms.find(fmt::format(" {} ", op)) != std::string_view::npos) {
-      hint = fmt::format("; did you mean '{}'?", name);
+      hint = fmt::format("did you mean '{}'?", name);
     }
   }
-  return invalid(fmt::format("invalid operation '{}': expected one of {}{}", op,
-                             fmt::join(names, ", "), hint));
+  return invalid(
+      fmt::format("invalid operation '{}': expected one of {}", op, fmt::join(names, ", ")), hint);
 }
 
 bool key_may_match_op(const store::CommitKey& key, Op op) {

@@ -19,8 +19,8 @@ namespace vxs::web {
 namespace {
 
 tl::unexpected<Error> listen_error(const std::string& address) {
-  return io_error(fmt::format("cannot listen on {}: {}; use --listen to choose another address",
-                              address, std::strerror(errno)));
+  return with_hint(os_error("cannot listen on", address, errno),
+                   "use --listen to choose another address");
 }
 
 Result<Listener> listen_on_path(const std::string& path) {
@@ -34,9 +34,9 @@ Result<Listener> listen_on_path(const std::string& path) {
   constexpr int kType = SOCK_STREAM | SOCK_CLOEXEC;
   const Descriptor probe(::socket(AF_UNIX, kType, 0));
   if (::connect(probe.get(), address, sizeof addr) == 0) {
-    return io_error("cannot listen on " + path +
-                    ": another 'vxs web' is using this socket; use that server, or "
-                    "choose another address with --listen");
+    return with_hint(
+        io_error("cannot listen on " + path + ": another 'vxs web' is using this socket"),
+        "use that server, or choose another address with --listen");
   }
   struct stat file {};
   if (::lstat(path.c_str(), &file) == 0 && S_ISSOCK(file.st_mode)) ::unlink(path.c_str());
@@ -79,10 +79,10 @@ Result<Listener> listen_on(const std::string& address) {
     const auto port = parse_integer<std::uint16_t>(std::string_view(address).substr(host.size()));
     if (port) return listen_on_port(address, *port);
   }
-  return invalid(fmt::format(
-      "invalid listen address '{}': expected PORT (0 to 65535), 127.0.0.1:PORT or an absolute "
-      "socket path; use an SSH tunnel for remote access",
-      address));
+  return invalid(fmt::format("invalid listen address '{}': expected PORT (0 to 65535), "
+                             "127.0.0.1:PORT or an absolute socket path",
+                             address),
+                 "use an SSH tunnel for remote access");
 }
 
 std::string with_loopback_host(std::string address) {

@@ -244,7 +244,7 @@ TEST_F(IngestTest, ImportAndIngestReferToEachOther) {
   EXPECT_FALSE(std::filesystem::exists(path("out")));
   const VxsResult imported = run_vxs({"--state-dir", path("state"), "import", "--journal-dir",
                                       path("journal"), write_file("dump", "/a = \"1\"\n")});
-  EXPECT_THAT(imported.err, HasSubstr("it is a xenstore-ls dump; hint: use 'vxs ingest'"));
+  EXPECT_THAT(imported.err, HasSubstr("it is a xenstore-ls dump\nhint: use 'vxs ingest'"));
 }
 
 TEST_F(IngestTest, NamesTheProgramThatDecompressesAFile) {

@@ -21,7 +21,7 @@ using testing::HasSubstr;
 using testing::Not;
 using Arguments = std::vector<std::string>;
 
-constexpr const char* kRunAsRoot = "permission denied; run as root";
+constexpr const char* kRunAsRoot = "Permission denied\nhint: run as root";
 
 class Unprivileged : public testing::Test {
  protected:

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <initializer_list>
 
+#include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 
