@@ -6,6 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "store/base/error_text.hh"
+
 namespace vxs::daemon::history {
 
 namespace pb {
@@ -24,8 +26,8 @@ class CommandQueue {
   /// Queues a command and returns its ID. `args` is "pin NAME COMMIT", "unpin NAME", "redact
   /// RULE...", "drop [EPOCH]..." or "set-aside EPOCH...", split into words, and must not be empty.
   [[nodiscard]] std::uint64_t add(std::vector<std::string> args);
-  /// Returns the status of a command: "pending", "done" or "error MESSAGE". Returns "unknown" if
-  /// the command was given to a previous daemon or has been evicted from the queue.
+  /// Returns the status of a command: "pending", "done" or "error " and encode_error(). Returns
+  /// "unknown" if the command was given to a previous daemon or has been evicted from the queue.
   [[nodiscard]] std::string status(std::uint64_t id) const;
 
   /// Returns the oldest pending command, or null.

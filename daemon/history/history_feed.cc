@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "daemon/logging/spdlog.hh"
+#include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
 
 namespace vxs::daemon {
@@ -77,7 +78,7 @@ void HistoryFeed::stop(std::chrono::milliseconds timeout, const std::function<vo
 
 ControlResult HistoryFeed::handle_command(ControlArgs args) {
   if (args.empty()) return tl::unexpected(protocol::ErrorCode::kInval);
-  if (!process_) return "error history is disabled in this daemon";
+  if (!process_) return "error " + encode_error({.message = "history is disabled in this daemon"});
   if (args.size() == 2 && args[0] == "status") {
     const auto command_id = parse_integer<std::uint64_t>(args[1]);
     if (!command_id) return tl::unexpected(protocol::ErrorCode::kInval);

@@ -16,6 +16,7 @@
 #include "daemon/confinement/confinement.hh"
 #include "daemon/history/follower/publish_scheduler.hh"
 #include "store/base/byte_size.hh"
+#include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
 #include "store/base/version.hh"
 #include "store/history/format/domain_file.hh"
@@ -228,7 +229,8 @@ bool Follower::execute_command(store::HistoryWriter& writer) {
   // The writer must be reopened. The command stays pending and is retried with the new writer.
   if (!result && result.error().code == store::HistoryWriter::kNeedsRepair) return false;
   progress_.set_command_id(command.id());
-  result ? progress_.clear_command_error() : progress_.set_command_error(result.error().text());
+  result ? progress_.clear_command_error()
+         : progress_.set_command_error(encode_error(result.error()));
   report_progress(writer);
   return true;
 }

@@ -4,6 +4,8 @@
 #include <string>
 #include <string_view>
 
+#include "store/base/result.hh"
+
 namespace vxs::store {
 
 inline constexpr std::string_view kPinRefPrefix = "refs/pinned/";
@@ -17,5 +19,7 @@ inline constexpr std::size_t kMaxPins = 50;
 /// letters, digits, `-`, `_` and `.`. It must not contain ".." or end in "." or ".lock". Such a
 /// name is a valid ref name and cannot be mistaken for a sequence number or time.
 [[nodiscard]] bool is_pin_name(std::string_view name) noexcept;
+/// Fails with kInvalid unless is_pin_name().
+[[nodiscard]] Result<void> check_pin_name(std::string_view name);
 
 }  // namespace vxs::store

@@ -59,12 +59,7 @@ Result<void> Retention::load_pins() {
 }
 
 Result<void> Retention::pin(const std::string& name, const ObjectId& commit) {
-  if (!is_pin_name(name)) {
-    return rejected(
-        "invalid pin name '" + protocol::escaped(name) +
-        "': expected up to 100 letters, digits, '-', '_' or '.', starting with a letter; it must "
-        "not contain '..' or end with '.' or '.lock'");
-  }
+  VXS_TRY(check_pin_name(name));
   const auto names = VXS_TRY(files_.ref_names(std::string(kPinRefPrefix)));
   if (std::ranges::binary_search(names, name)) {
     return rejected("pin '" + name + "' already exists", "remove it first or choose another name");
@@ -95,7 +90,7 @@ Result<void> Retention::pin(const std::string& name, const ObjectId& commit) {
 
 Result<void> Retention::unpin(const std::string& name) {
   const auto commit = VXS_TRY(is_pin_name(name) ? files_.read_ref(pin_ref(name)) : ObjectId{});
-  if (commit.is_null()) return rejected("pin '" + protocol::escaped(name) + "' does not exist");
+  if (commit.is_null()) return not_found("pin '" + protocol::escaped(name) + "' does not exist");
   VXS_TRY(files_.remove_ref(pin_ref(name)));
   return load_pins();
 }

@@ -22,19 +22,10 @@ struct PinOptions {
 };
 
 // Asks the daemon to execute a history command. Returns the exit code.
-int execute_in_daemon(const Location& location, const std::vector<std::string>& args) {
+int execute_in_daemon(Context& context, const Location& location,
+                      const std::vector<std::string>& args) {
   const auto result = run_history_command(location, args);
-  if (result) return kExitOk;
-  const std::string& message = result.error().message;
-  print_error(message);
-  // The daemon reports errors only as text. These messages are from store::Retention::pin() and
-  // unpin().
-  if (message.starts_with("invalid pin name")) return kExitUsage;
-  if (message.find("' already exists") != std::string::npos ||
-      message.starts_with("cannot create pin"))
-    return kExitFailure;
-  const bool is_missing_pin = args.front() == "unpin" && message.ends_with("' does not exist");
-  return is_missing_pin ? kExitFailure : kExitUnavailable;
+  return result ? kExitOk : report(context, result.error());
 }
 
 Seq pinned_seq(const reader::HistoryCommit& commit) { return commit.message.newest_seq(); }
@@ -61,11 +52,13 @@ void write_pinned_period(Output& out, const Location& location, const std::strin
 int run(Context& context, const PinOptions& options) {
   const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
-  if (options.remove) return execute_in_daemon(*location, {"unpin", options.name});
+  if (options.remove) return execute_in_daemon(context, *location, {"unpin", options.name});
   if (reader::parse_simple_revision(options.name)) {
     return report(context, invalid("invalid pin name '" + options.name +
                                    "': expected a name that is not itself a revision"));
   }
+  if (const auto valid = store::check_pin_name(options.name); !valid)
+    return report(context, valid.error());
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
   const auto commit =
@@ -73,7 +66,7 @@ int run(Context& context, const PinOptions& options) {
   if (!commit) return report(context, commit.error());
   const auto pinned = reader::read_commit(*repository, *commit);
   if (!pinned) return report(context, pinned.error());
-  const int exit_code = execute_in_daemon(*location, {"pin", options.name, commit->hex()});
+  const int exit_code = execute_in_daemon(context, *location, {"pin", options.name, commit->hex()});
   if (exit_code != kExitOk) return exit_code;
   context.out.write(context.json()
                         ? pin_json_line(options.name, *pinned)

@@ -8,6 +8,7 @@
 
 #include "daemon/client/forwarding.hh"
 #include "daemon/client/query/queries.hh"
+#include "store/base/error_text.hh"
 #include "store/base/result.hh"
 #include "tools/vxs/output/permission.hh"
 
@@ -46,13 +47,21 @@ Result<std::string> send_history_request(const Location& location,
   return reply;
 }
 
+Result<void> check_history_reply(std::string_view reply, Error::Kind fallback) {
+  if (!consume_prefix(reply, "error ")) return {};
+  return tl::unexpected(decode_error(reply, fallback));
+}
+
 }  // namespace
 
 Result<void> run_history_command(const Location& location, const std::vector<std::string>& args) {
   const auto command_id = VXS_TRY(send_history_request(location, args));
-  std::string reply = command_id;
-  for (const auto deadline = Clock::now() + kHistoryCommandTimeout; !reply.starts_with("error ");) {
-    reply = VXS_TRY(send_history_request(location, {"status", command_id}));
+  // Version 0.3.0 sends no kind. It fails at once only if it has no history, and otherwise mostly
+  // because it rejects the command.
+  VXS_TRY(check_history_reply(command_id, Error::Kind::kIo));
+  for (const auto deadline = Clock::now() + kHistoryCommandTimeout;;) {
+    const std::string reply = VXS_TRY(send_history_request(location, {"status", command_id}));
+    VXS_TRY(check_history_reply(reply, Error::Kind::kRejected));
     if (reply == "done") return {};
     if (reply == "unknown")
       return with_hint(io_error("the daemon restarted before the command finished"),
@@ -66,7 +75,6 @@ Result<void> run_history_command(const Location& location, const std::vector<std
     }
     std::this_thread::sleep_for(kPollInterval);
   }
-  return io_error(reply.substr(reply.find(' ') + 1));
 }
 
 Result<void> check_daemon_writes_history(const Location& location) {

@@ -13,7 +13,7 @@
 namespace vxs::tools {
 
 /// Submits a command to the daemon (see daemon/history/command_queue.hh) and blocks until it has
-/// been executed. On failure, returns a message that gives the cause and the remedy.
+/// been executed. Errors: the history writer's, or kIo if the writer is unavailable.
 [[nodiscard]] Result<void> run_history_command(const Location& location,
                                                const std::vector<std::string>& args);
 
