@@ -72,11 +72,14 @@ Result<std::vector<Entry>> query_by_position(const std::string& socket, const ch
   }
 }
 
+tl::unexpected<Error> not_vxenstored_error(const std::string& socket) {
+  return io_error(fmt::format("the Xenstore daemon at {} is not vxenstored", socket),
+                  EPROTONOSUPPORT);
+}
+
 }  // namespace
 
-std::string not_vxenstored_error(const std::string& socket) {
-  return fmt::format("the Xenstore daemon at {} is not vxenstored", socket);
-}
+bool is_stock_daemon_error(const Error& error) { return error.code == EPROTONOSUPPORT; }
 
 bool is_unresponsive_error(const Error& error) {
   return error.code == ETIMEDOUT || error.code == ECONNRESET || error.code == EPROTO;
@@ -94,7 +97,7 @@ QueryResult send_control_command(const std::string& socket, const std::string& c
         // oxenstored replies "OK" to an unknown command; C xenstored returns an error.
         const bool unknown =
             text ? std::string_view(text.get()) == "OK" : errno == EINVAL || errno == ENOSYS;
-        if (unknown) return io_error(not_vxenstored_error(socket));
+        if (unknown) return not_vxenstored_error(socket);
         if (text) return std::string(text.get());
         const int error = errno;
         // libxenstore reports the end of the stream as EBADF.
@@ -123,7 +126,7 @@ std::string read_domain_name(xs_handle* store, std::uint64_t domid) {
 Result<Status> query_daemon_status(const std::string& socket, std::chrono::milliseconds timeout) {
   const std::string text = VXS_TRY(send_control_command(socket, kStatusCommand, {}, timeout));
   Status status = parse_status(text);
-  if (!status.version) return io_error(not_vxenstored_error(socket));
+  if (!status.version) return not_vxenstored_error(socket);
   return status;
 }
 

@@ -19,9 +19,8 @@ namespace vxs::client {
 /// Default query timeout. vxs must remain usable for diagnosing a daemon that hangs.
 inline constexpr std::chrono::milliseconds kReplyTimeout{5000};
 
-/// Returns the error message that the queries below produce if the daemon at `socket` is a stock
-/// daemon.
-[[nodiscard]] std::string not_vxenstored_error(const std::string& socket);
+/// Returns true if a query below failed because the daemon is a stock daemon.
+[[nodiscard]] bool is_stock_daemon_error(const Error& error);
 
 /// Whether `error`, from one of the queries below, shows that a process listens on the socket but
 /// refused the request (EPROTO), closed the connection (ECONNRESET) or did not reply (ETIMEDOUT).

@@ -157,6 +157,10 @@ struct ConflictTrailer {
   friend bool operator==(const ConflictTrailer&, const ConflictTrailer&) = default;
 };
 
+/// No trailer distinguishes a reset from a snapshot, so this start of its subject is part of the
+/// format.
+inline constexpr std::string_view kResetTag = "reset: ";
+
 /// The message of any kind of commit. For every message that vxenstored writes,
 /// `parse(text).format() == text`.
 struct CommitMessage {
@@ -217,6 +221,8 @@ struct CommitMessage {
 
   /// Returns `seq` or `after_seq`, or 0 if both are absent.
   [[nodiscard]] Seq newest_seq() const noexcept { return seq.value_or(after_seq.value_or(0)); }
+  /// Returns true for the empty tree that starts a boot.
+  [[nodiscard]] bool is_reset() const noexcept { return !domain && subject.starts_with(kResetTag); }
   /// Returns the domid in `domain`, if it names a single domain.
   [[nodiscard]] std::optional<DomId> domid() const noexcept;
   /// Returns the requests of `records[record]`.

@@ -319,9 +319,9 @@ std::string make_snapshot_message(const SnapshotParts& parts) {
 }
 
 std::string make_reset_message(const SnapshotParts& parts) {
-  return format_snapshot(
-      "reset: empty tree at #" + std::to_string(parts.seq) + ": " + protocol::escaped(parts.reason),
-      parts);
+  return format_snapshot(std::string(kResetTag) + "empty tree at #" + std::to_string(parts.seq) +
+                             ": " + protocol::escaped(parts.reason),
+                         parts);
 }
 
 std::string format_identity(std::string_view name, DomId domid, std::string_view host) {

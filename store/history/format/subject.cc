@@ -241,8 +241,9 @@ std::string make_subject(const MessageParts& parts) {
          ": " + subject;
 }
 
-std::optional<std::string_view> daemon_action(std::string_view subject) noexcept {
-  return consume_prefix(subject, "daemon: ") ? std::optional(subject) : std::nullopt;
+std::string_view subject_action(std::string_view subject) noexcept {
+  const auto parts = split_once(subject, ": ");
+  return parts ? parts->second : subject;
 }
 
 std::string domain_event_subject(std::string_view name, DomId domid, std::string_view event) {

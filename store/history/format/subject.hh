@@ -35,8 +35,8 @@ inline constexpr std::size_t kMaxSubjectPath = 120;
 /// a prefix such as "merge transaction 7: " or "conflict in transaction 7: ".
 [[nodiscard]] std::string make_subject(const MessageParts& parts);
 
-/// Returns the text after "daemon: ", or nullopt if the subject does not start with that actor.
-[[nodiscard]] std::optional<std::string_view> daemon_action(std::string_view subject) noexcept;
+/// Returns an ordinary subject without its actor.
+[[nodiscard]] std::string_view subject_action(std::string_view subject) noexcept;
 
 /// Returns "web1 (dom5): shutdown crash". For `name`, see vm_label().
 [[nodiscard]] std::string domain_event_subject(std::string_view name, DomId domid,

@@ -39,7 +39,8 @@ std::string short_commit_id(const reader::HistoryCommit& commit) {
 
 std::string_view change_subject(const reader::HistoryCommit& commit) {
   const auto parts = split_once(commit.subject, ": ");
-  const bool has_prefix = commit.is_merge() && parts && parts->first.starts_with("merge ");
+  const bool has_prefix =
+      parts && commit.is_merge() && commit.message.transaction && !commit.is_failed_transaction();
   return has_prefix ? parts->second : std::string_view(commit.subject);
 }
 

@@ -212,10 +212,10 @@ EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabe
     return {.author = commit_author(commit, labels), .vm = "", .description = "no changes"};
   }
   if (parts.by_daemon || parts.changes.empty()) {
-    const auto action = store::daemon_action(commit.subject);
-    return {.author = action ? "daemon" : "",
+    return {.author = parts.by_daemon ? "daemon" : "",
             .vm = "",
-            .description = std::string(action.value_or(commit.subject))};
+            .description = parts.by_daemon ? std::string(store::subject_action(commit.subject))
+                                           : commit.subject};
   }
   EntrySummary summary;
   summary.author = commit_author(commit, labels);

@@ -206,7 +206,7 @@ class InstanceReader {
   Result<void> read_snapshot(const HistoryCommit& commit) {
     const Stamp stamp{commit.time_us, commit.message.newest_seq(), {}, true};
     const bool is_first = history_.records.empty();
-    if (commit.subject.starts_with("reset:") && !is_first) {
+    if (commit.message.is_reset() && !is_first) {
       history_.records.push_back({.stamp = stamp, .is_host_reboot = true});
       history_.records.back().stamp.is_inferred = false;
       is_finished_ = true;

@@ -75,7 +75,7 @@ class ProblemFinder {
   }
 
   void check_daemon_down(const Error& error) {
-    if (error.text() == client::not_vxenstored_error(health_.location.socket)) {
+    if (client::is_stock_daemon_error(error)) {
       add("daemon-down", error.text() + ".",
           "Xenstore works, but no history is recorded. Run 'vxenstored-enable' to switch to "
           "vxenstored without disconnecting clients or guests.");
@@ -280,12 +280,10 @@ class ProblemFinder {
           "dom{0} exceeded its memory quota. Check 'vxs quota {0}', raise 'memory' in the "
           "[quota] section of the configuration, and re-attach devices that did not connect.",
           domid);
-    } else if (watcher.find("(pid ") != std::string_view::npos) {
-      advice = "The client stopped reading until its event queue was full. Restart that client.";
     } else {
       advice =
-          "The kernel stopped reading until its event queue was full. Re-attach devices that did "
-          "not connect.";
+          "The client stopped reading until its event queue was full. Restart that client if it "
+          "has a pid; otherwise it is the kernel. Re-attach devices that did not connect.";
     }
     add("events-missed",
         fmt::format("{} could not be delivered, most recently at {} to {}.",
@@ -464,13 +462,10 @@ class ProblemFinder {
       add("replication-lagging", fmt::format("Replication to etcd has stopped: {}.", error),
           "Check that the replicator is running, and see its log: 'systemctl status "
           "vxenstored-replicate vxenstored-ha'.");
-    } else if (etcd.starts_with("no quorum")) {
+    } else if (!etcd.empty() && etcd != client::ReplicatorStatus::kEtcdOk) {
       add("replication-no-quorum", fmt::format("Replication to etcd has stopped: {}.", etcd),
           "Disks cannot be locked and requests to an HA store fail until etcd has a quorum again. "
           "Run 'vxs pool status'.");
-    } else if (!etcd.empty() && etcd != client::ReplicatorStatus::kEtcdOk) {
-      add("replication-lagging", fmt::format("Replication to etcd has stopped: {}.", etcd),
-          "Replication resumes automatically once that error is resolved.");
     } else if (const double lag = health_.replicator->lag_seconds.value_or(0);
                lag > kMaxReplicationLagSeconds && !health_.replicator->no_leader_seconds) {
       add("replication-lagging", fmt::format("Replication to etcd lags by {:.1f} s.", lag),
