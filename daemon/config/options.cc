@@ -487,9 +487,9 @@ Result<Config, EarlyExit> parse_config(int argc, const char* const* argv,
   CommandLine command_line(argc, argv);
   VXS_TRY(command_line.parse());
   const auto files = read_selected_files(command_line.config_file(), environment);
-  if (!files) return tl::make_unexpected(config_error(files.error().message));
+  if (!files) return tl::make_unexpected(config_error(files.error().text()));
   auto config = command_line.build_config(environment, *files);
-  if (!config) return tl::make_unexpected(config_error(config.error().message));
+  if (!config) return tl::make_unexpected(config_error(config.error().text()));
   return *std::move(config);
 }
 
@@ -529,12 +529,12 @@ std::optional<EarlyExit> check_config(int argc, const char* const* argv,
   const auto config = parse_config(argc, argv, environment);
   if (!config) return config.error();
   const auto assignments = list_assignments(config->files);
-  if (!assignments) return config_error(assignments.error().message);
+  if (!assignments) return config_error(assignments.error().text());
   if (has_flag(kShowOption)) return EarlyExit{format_assignments(*assignments), 0};
   if (cannot_be_directory(config->state_dir))
     return config_error("invalid state-dir '" + config->state_dir + "': not a directory");
   if (const auto usable = check_runtime_paths(*config); !usable)
-    return config_error(usable.error().message);
+    return config_error(usable.error().text());
   const std::string prefix = std::string(kProgram) + ": ";
   std::string text;
   for (const std::string& warning : config->warnings)

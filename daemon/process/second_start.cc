@@ -146,7 +146,7 @@ Result<InstanceOrMessage> resolve_start_conflict(const config::Config& config,
   for (;;) {
     const pid_t holder = find_holder(config);
     if (matches_config(holder, config)) {
-      auto message = VXS_TRY(wait_for_reply(config, holder, deadline, acquire_error.message));
+      auto message = VXS_TRY(wait_for_reply(config, holder, deadline, acquire_error.text()));
       if (!message.empty()) return InstanceOrMessage(std::move(message));
     } else if (std::exchange(retried, true)) {
       // Give up after one retry, which covers an exiting daemon that had released only some locks.

@@ -134,7 +134,7 @@ class Takeover {
       }
     }
     auto imported = store::migration::import_state(stream, options, initial_.perms, initial_.tree);
-    if (!imported) return rejected(result_.stream + ": " + imported.error().text());
+    if (!imported) return rejected(result_.stream + ": " + imported.error().message);
     imported_ = std::move(*imported);
     if (initial_.xen) verify_ports(initial_.xen->channels);
     store::migration::finalise_live_import(initial_.tree, options, imported_);

@@ -39,8 +39,9 @@ int attach_disk(HostLocks& locks, const std::string& config, const LockOptions& 
   const auto state = locks.attach(attachment, options.timeout);
   if (!state) {
     Error error = state.error();
-    if (error.kind == Error::Kind::kIo && error.hint.empty()) {
-      error.hint = "if no other host uses the disk, set VXS_LOCK_OVERRIDE=1 for xl";
+    if (error.kind == Error::Kind::kIo && error.code != EBUSY) {
+      error.hint += error.hint.empty() ? "if" : ". If";
+      error.hint += " no other host uses the disk, set VXS_LOCK_OVERRIDE=1 for xl";
     }
     return report_failure(fmt::format("cannot lock disk {}: ", options.path), error);
   }

@@ -58,7 +58,7 @@ Result<void> check_etcd_is_off(Etcd& etcd, const std::string& name) {
   const auto health = etcd.health();
   if (!members || !health) {
     fmt::print(stderr, "warning: cannot check whether {} still runs etcd: {}\n", name,
-               (members ? health.error() : members.error()).message);
+               (members ? health.error() : members.error()).text());
     return {};
   }
   const Member* const host = find_member(*members, name);

@@ -10,6 +10,7 @@
 #include <system_error>
 
 #include "replication/grpc/openssl.hh"
+#include "store/base/error_text.hh"
 
 namespace vxs::replication {
 namespace {
@@ -128,7 +129,7 @@ Result<EtcdMemberHealth> read_member_metrics(const EtcdUrl& url, const ClientOpt
   const auto page = get_metrics_page(stream.get(), url, timeout);
   if (!page) {
     const auto verdict = tls != nullptr ? SSL_get_verify_result(tls) : X509_V_OK;
-    if (verdict == X509_V_OK) return io_error(page.error().text());
+    if (verdict == X509_V_OK) return with_kind(Error::Kind::kIo, page.error());
     const char* const reason = X509_verify_cert_error_string(verdict);
     if (verdict != X509_V_ERR_CERT_HAS_EXPIRED) return io_error(reason);
     return EtcdMemberHealth{.member = {}, .error = reason, .is_running = true};

@@ -215,7 +215,7 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
       acceptor_->HandleNewConnection(&parameters);
     });
     if (!listener) {
-      return with_hint(io_error(listener.error().text()),
+      return with_hint(io_error(listener.error().message, listener.error().code),
                        fmt::format("stop the program that uses the port, or select another one "
                                    "with 'etcdctl put {} address=HOST:PORT'",
                                    member_key_name(options_.host)));

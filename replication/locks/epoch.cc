@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <cerrno>
+
 #include <algorithm>
 
 #include "replication/locks/disk_lock.hh"
@@ -108,6 +110,7 @@ Error blocked_error(const Epoch& epoch, const std::set<std::string>& members) {
   if (hosts.empty())
     return {.message = "new disk locks are blocked until the next heartbeat of any host"};
   return {
+      .code = EBUSY,
       .message = fmt::format("new disk locks are blocked because {}: waiting for the locks of {}",
                              epoch.blocked_by, fmt::join(hosts, ", ")),
       .hint =

@@ -67,6 +67,7 @@ struct Observation {
                                 const Observation& last);
 
 /// Explains why `epoch` grants no locks, with advice.
+/// The kind is kIo, and the code is EBUSY while hosts are awaited.
 [[nodiscard]] Error blocked_error(const Epoch& epoch, const std::set<std::string>& members);
 
 }  // namespace vxs::replication

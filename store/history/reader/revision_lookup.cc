@@ -299,10 +299,10 @@ Result<ObjectId> find_seq(const Repository& repository, Seq seq) {
       VXS_TRY(check_retained(repository, branch, exactly, fmt::format("#{}", seq)));
     }
     VXS_TRY(check_recorded(repository, *head, seq));
-    return not_found(fmt::format(
-        "cannot find a commit for #{0}: it did not change any node, or was not recorded; if it "
-        "registered a watch, run 'vxs watches --at {0}'",
-        seq));
+    return not_found(
+        fmt::format("cannot find a commit for #{}: it did not change any node, or was not recorded",
+                    seq),
+        fmt::format("if it registered a watch, run 'vxs watches --at {}'", seq));
   }
   return found;
 }

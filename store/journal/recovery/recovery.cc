@@ -41,7 +41,8 @@ void Recovery::set_damage(const std::string& path, std::uint64_t offset,
   error.kind = Error::Kind::kDamaged;
   error.message = path + " at byte " + std::to_string(offset) + ": " + problem +
                   "; the state can only be recovered up to #" + std::to_string(next_seq_ - 1) +
-                  " (no files were modified). Run 'vxs fsck' for details";
+                  " (no files were modified)";
+  error.hint = "run 'vxs fsck' for details";
   damage_ = std::move(error);
 }
 

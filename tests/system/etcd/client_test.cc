@@ -34,7 +34,7 @@ TEST(EtcdClient, CommitsOnlyIfAllGuardsHold) {
   ASSERT_EQ(first.outcome, Outcome::kCommitted) << first.error;
   EXPECT_EQ(etcd->commit(put("/a/k", "2", 0)).outcome, Outcome::kGuardFailed);
   const auto page = etcd->read({.from = "/a/k"});
-  ASSERT_TRUE(page.has_value()) << page.error().message;
+  ASSERT_TRUE(page.has_value()) << page.error().text();
   ASSERT_EQ(page->keys.size(), 1u);
   EXPECT_EQ(page->keys[0].value, "1");
   EXPECT_EQ(page->keys[0].revision, first.revision);
@@ -78,7 +78,7 @@ TEST(EtcdClient, PaginatesAtOneRevisionAndDeletesByPrefix) {
   cluster.compact(removed.revision);
   page = etcd->read(next_page);
   ASSERT_FALSE(page.has_value());
-  EXPECT_THAT(page.error().message, HasSubstr("compacted"));
+  EXPECT_THAT(page.error().text(), HasSubstr("compacted"));
 }
 
 const std::vector<std::string> kShortElection{"--election-timeout", "250", "--heartbeat-interval",
@@ -191,7 +191,7 @@ TEST(EtcdClient, RejectsInvalidAddresses) {
   const auto connect_error = [](const std::string& address) {
     const auto client =
         replication::connect({.members = {address}, .ca = {}, .cert = {}, .key = {}});
-    return client ? std::string() : client.error().message;
+    return client ? std::string() : client.error().text();
   };
   EXPECT_EQ(connect_error("http://localhost:2379"), "");
   EXPECT_EQ(connect_error("https://10.0.0.1"), "");
@@ -242,7 +242,7 @@ class EtcdClientWithRoles : public testing::Test {
   std::string read_error(const std::string& key = "k") const {
     const auto page = replication::connect(options_).and_then(
         [&](const auto& etcd) { return etcd->read({.from = key}); });
-    return page ? "" : page.error().message;
+    return page ? "" : page.error().text();
   }
 
   support::TempDir dir_;
@@ -253,7 +253,7 @@ class EtcdClientWithRoles : public testing::Test {
 TEST_F(EtcdClientWithRoles, ReportsSizeQuotaExpiryAndAlarmsWithoutRootRole) {
   const auto etcd = *replication::connect(options_);
   const auto health = etcd->health();
-  ASSERT_TRUE(health) << health.error().message;
+  ASSERT_TRUE(health) << health.error().text();
   const replication::EtcdMemberHealth& member = health->members.at(0);
   EXPECT_EQ(member.member.name, "m0");
   EXPECT_EQ(member.error + member.size_error + health->alarms_error, "");

@@ -25,7 +25,7 @@ ClusterView view(std::uint64_t member, const std::vector<std::uint64_t>& members
 std::string choose(const std::vector<ClusterView>& views, std::size_t seeds,
                    std::uint64_t previous = 0) {
   const auto chosen = choose_cluster(views, seeds, previous);
-  return chosen ? chosen->url.target : chosen.error().message;
+  return chosen ? chosen->url.target : chosen.error().text();
 }
 
 TEST(EtcdDiscovery, OneMemberClusterNeedsToBeTheOnlySeed) {

@@ -120,7 +120,7 @@ TEST(DiskIdentity, NameAppliesToEveryPathOfTheDisk) {
   const std::string image = dir.path() + "/image", names = dir.path() + "/disks";
   std::ofstream(image) << "data";
   fs::create_hard_link(image, image + "2");
-  EXPECT_THAT(identify_disk(image, names).error().message, testing::HasSubstr("ln -s"));
+  EXPECT_THAT(identify_disk(image, names).error().text(), testing::HasSubstr("ln -s"));
   fs::create_directory(names);
   fs::create_symlink("/missing", names + "/dangling");
   fs::create_symlink(image, names + "/web1");
@@ -128,9 +128,9 @@ TEST(DiskIdentity, NameAppliesToEveryPathOfTheDisk) {
     EXPECT_EQ(identify_disk(path, names).value_or(""), "name-web1");
   }
   fs::create_symlink(image, names + "/web.1");
-  EXPECT_THAT(identify_disk(image, names).error().message, testing::HasSubstr("several names"));
+  EXPECT_THAT(identify_disk(image, names).error().text(), testing::HasSubstr("several names"));
   fs::remove(names + "/web1");
-  EXPECT_THAT(identify_disk(image, names).error().message, testing::HasSubstr("invalid disk name"));
+  EXPECT_THAT(identify_disk(image, names).error().text(), testing::HasSubstr("invalid disk name"));
 }
 
 TEST(DiskIdentity, VmListUsesTheNamesOfTheLocks) {

@@ -88,7 +88,7 @@ struct Node {
   std::string attach(const Attachment& attachment = web1(),
                      std::chrono::milliseconds timeout = 0ms) const {
     const auto state = locks->attach(attachment, timeout);
-    return state ? "" : state.error().message;
+    return state ? "" : state.error().text();
   }
   bool detach(std::uint32_t domid = 1, std::chrono::milliseconds keep = 0ms) const {
     return locks->detach({.device = web1(domid).device, .keep = keep}, 0ms).has_value();
@@ -98,7 +98,7 @@ struct Node {
   }
   std::string sync() const {
     const auto result = locks->sync(0ms);
-    if (!result) return result.error().message;
+    if (!result) return result.error().text();
     return result->problems.empty() ? "" : result->problems.front();
   }
   // Syncs until the host has reached a verdict on all other boots.
@@ -108,7 +108,7 @@ struct Node {
   std::string release(ReleaseRequest request) {
     request.timeout = 0ms;
     const auto result = release_host(link, machine, request);
-    return result ? "" : result.error().message;
+    return result ? "" : result.error().text();
   }
   // Returns a request to release this host, during which it sends heartbeats.
   [[nodiscard]] ReleaseRequest while_alive(const std::string& disk = "") const {

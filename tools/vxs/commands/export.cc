@@ -6,6 +6,7 @@
 
 #include "daemon/client/query/queries.hh"
 #include "protocol/ring_page.hh"
+#include "store/base/error_text.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/migration/export_state.hh"
@@ -124,7 +125,7 @@ int run(Context& context, const ExportOptions& options) {
   const auto exported = migration::export_state(
       state.tree(), loaded->system, migration::rings_from_state(loaded->system), export_options);
   // Report the error as kIo, so that the exit code is kExitUnavailable.
-  if (!exported) return report(context, io_error(exported.error().message));
+  if (!exported) return report(context, with_kind(Error::Kind::kIo, exported.error()));
   if (to_stdout) {
     context.out.write_raw(exported->stream);
     context.out.flush();

@@ -12,6 +12,7 @@
 #include "daemon/process/lock_holder.hh"
 #include "daemon/process/peer_process.hh"
 #include "daemon/process/signals.hh"
+#include "store/base/error_text.hh"
 #include "store/base/process_exit.hh"
 #include "store/base/result.hh"
 #include "store/base/unix_socket.hh"
@@ -28,7 +29,7 @@ namespace {
 /// would lose the store.
 Result<pid_t> find_main_process(const std::string& socket) {
   if (read_ha_member(socket))
-    return rejected("cannot stop an HA store; hint: run 'systemctl stop vxenstored-ha'");
+    return rejected("cannot stop an HA store", "run 'systemctl stop vxenstored-ha'");
   const auto connection = connect_unix(socket, SOCK_STREAM);
   if (!connection) return os_error("cannot connect to " + socket, connection.error());
   ucred peer{};
@@ -49,8 +50,8 @@ Result<void> wait_until_socket_is_closed(const std::string& socket) {
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(30);
   while (connect_unix(socket, SOCK_STREAM)) {
     if (std::chrono::steady_clock::now() >= deadline) {
-      return rejected("cannot stop vxenstored: " + socket +
-                      " is still in use; hint: see 'journalctl -t xenstored'");
+      return rejected("cannot stop vxenstored: " + socket + " is still in use",
+                      "see 'journalctl -t xenstored'");
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(100));
   }
@@ -76,8 +77,8 @@ Result<void> stop_service(Context& context) {
   pollfd exited{exit_fd.get(), POLLIN, 0};
   while (::poll(&exited, 1, -1) < 0 && errno == EINTR) continue;
   VXS_TRY(wait_until_socket_is_closed(location.socket));
-  context.out.write(fmt::format("vxenstored has stopped.\nhint: {} Then run 'vxs status'.\n",
-                                find_restart_advice(location.socket).start_daemon));
+  context.out.write(fmt::format("vxenstored has stopped.\n{}{} Then run 'vxs status'.\n",
+                                kHintLabel, find_restart_advice(location.socket).start_daemon));
   return {};
 }
 

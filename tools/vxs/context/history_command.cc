@@ -33,8 +33,7 @@ std::string direct_daemon_socket(const Location& location) {
 
 tl::unexpected<Error> daemon_required(const Error& error) {
   if (is_permission_error(error)) return tl::unexpected(error);
-  return io_error(error.message +
-                  "; start vxenstored first, because only the daemon can modify the history");
+  return with_hint(error, "start vxenstored first, because only the daemon can modify the history");
 }
 
 Result<std::string> send_history_request(const Location& location,

@@ -27,7 +27,7 @@ class JournalDirectory : public testing::Test {
   /// Returns the directory that `path` resolves to afterwards.
   static fs::path prepare(const std::string& path) {
     const auto prepared = prepare_journal_directory(path);
-    EXPECT_TRUE(prepared) << prepared.error().message;
+    EXPECT_TRUE(prepared) << prepared.error().text();
     return fs::canonical(path);
   }
 
@@ -89,7 +89,7 @@ TEST_F(JournalDirectory, RefusesExistingJournalOnDisk) {
   std::ofstream(journal_ + "/segment") << "old";
   const auto prepared = prepare_journal_directory(journal_);
   ASSERT_FALSE(prepared);
-  EXPECT_THAT(prepared.error().message, testing::HasSubstr("not on a tmpfs. hint: move it aside"));
+  EXPECT_THAT(prepared.error().text(), testing::HasSubstr("not on a tmpfs. hint: move it aside"));
   EXPECT_TRUE(fs::exists(journal_ + "/segment"));
 }
 

@@ -78,7 +78,7 @@ class EpochFixture : public HistoryFixture {
   }
   /// Throws on failure, which also ends the caller's loop.
   static void require(const Result<void>& result) {
-    if (!result) throw std::runtime_error(result.error().message);
+    if (!result) throw std::runtime_error(result.error().text());
   }
   void run_round() {
     generate_round();
@@ -135,7 +135,7 @@ class EpochFixture : public HistoryFixture {
   /// Returns the findings of `vxs fsck`.
   [[nodiscard]] std::string fsck_findings() const {
     const auto opened = open_with_index(repository);
-    if (!opened) return opened.error().message;
+    if (!opened) return opened.error().text();
     std::string text;
     (void)store::reader::check_history(
         *opened, [&](const auto& finding) { text += finding.message + '\n'; });

@@ -32,13 +32,13 @@ TEST_F(LayoutVersionTest, Version1IsRefusedAndLeftUnchanged) {
 
   const auto opened = store::open_history_writer(*env, options);
   ASSERT_FALSE(opened);
-  EXPECT_THAT(opened.error().message, refusal);
+  EXPECT_THAT(opened.error().text(), refusal);
   const auto newest = store::newest_history_seq(*env, options.repository);
   ASSERT_FALSE(newest);
-  EXPECT_THAT(newest.error().message, refusal);
+  EXPECT_THAT(newest.error().text(), refusal);
   const auto reader = store::reader::Repository::open(options.repository);
   ASSERT_FALSE(reader);
-  EXPECT_THAT(reader.error().message, refusal);
+  EXPECT_THAT(reader.error().text(), refusal);
   EXPECT_EQ(list_files(options.repository), before);
 }
 

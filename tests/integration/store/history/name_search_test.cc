@@ -33,7 +33,7 @@ class NameSearchTest : public HistoryFixture {
   [[nodiscard]] std::string find(const std::string& name) const {
     const auto opened = open_with_index(repository);
     const auto vm = store::reader::find_vm(*opened, *opened->main_head(), name, false);
-    return vm ? std::to_string(vm->domid) : vm.error().message;
+    return vm ? std::to_string(vm->domid) : vm.error().text();
   }
   void expect_found_by_index(const std::string& name, DomId domid) const {
     EXPECT_TRUE(candidates(name)) << name;

@@ -126,7 +126,7 @@ TEST_F(WriterRoundTripTest, DistinguishesTimesWithinOneSecond) {
   };
   for (const OwnedRecord& record : scenario.records()) {
     const auto id = reader::resolve_revision(repo, revision(record.commit.time_us));
-    ASSERT_TRUE(id) << id.error().message;
+    ASSERT_TRUE(id) << id.error().text();
     const auto commit = *reader::read_commit(repo, *id);
     // A time without a fraction covers the whole second.
     const bool is_whole_second = record.commit.time_us % 1'000'000 == 0;
@@ -168,15 +168,15 @@ TEST_F(WriterRoundTripTest, Bug_RevisionInsideGapIsNotFound) {
   const auto inside_gap = resolve_seq(before + 1);
   ASSERT_FALSE(inside_gap);
   EXPECT_EQ(inside_gap.error().kind, Error::Kind::kNotFound);
-  EXPECT_NE(inside_gap.error().message.find("vxs show " + std::to_string(after)), std::string::npos)
-      << inside_gap.error().message;
+  EXPECT_NE(inside_gap.error().text().find("vxs show " + std::to_string(after)), std::string::npos)
+      << inside_gap.error().text();
 }
 
 TEST_F(WriterRoundTripTest, EveryRevisionMatchesModel) {
   record_images = true;
   write_random(300);
   const auto repo = open_with_index(repository);
-  ASSERT_TRUE(repo) << repo.error().message;
+  ASSERT_TRUE(repo) << repo.error().text();
   std::size_t compared = 0;
   for (const auto& [seq, image] : images) {
     reader::Revision revision;
@@ -229,7 +229,7 @@ TEST_F(WriterRoundTripTest, PathLogMatchesGitPlusPermissionChanges) {
           << path << ' ' << entry.subject;
       return true;
     });
-    ASSERT_TRUE(status) << status.error().message;
+    ASSERT_TRUE(status) << status.error().text();
     auto sorted_git_commits = git_commits;
     std::sort(sorted_git_commits.begin(), sorted_git_commits.end());
     std::sort(common_commits.begin(), common_commits.end());

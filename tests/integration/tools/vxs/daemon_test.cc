@@ -209,6 +209,7 @@ TEST_F(DaemonTest, PinsRevisionAndResolvesItByName) {
 
   EXPECT_THAT(vxs({"pin", "add", "before-upgrade"}).err,
               HasSubstr("pin 'before-upgrade' already exists"));
+  EXPECT_THAT(vxs({"pin", "add", "before-upgrade"}).err, HasSubstr("exists\nhint: remove it"));
   EXPECT_EQ(vxs({"pin", "add", "1234"}).exit_code, 2);
   EXPECT_EQ(vxs({"pin", "add", "a/b"}).exit_code, 2);
   EXPECT_EQ(vxs({"pin", "add", "before-upgrade"}).exit_code, 1);

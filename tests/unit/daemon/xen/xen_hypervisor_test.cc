@@ -42,7 +42,7 @@ class XenHypervisorTest : public testing::Test {
   void open(XenHypervisor::Paths paths, Descriptor events = {}) {
     xen.reset();
     auto opened = XenHypervisor::open(std::move(paths), std::move(events));
-    ASSERT_TRUE(opened) << opened.error().message;
+    ASSERT_TRUE(opened) << opened.error().text();
     xen = std::move(*opened);
   }
   std::string write_file(const std::string& name, const std::string& content) {
@@ -105,8 +105,8 @@ TEST_F(XenHypervisorTest, RejectsXenWithoutKnownOrStableInterface) {
   const auto opened = XenHypervisor::open({});
   ::unsetenv("FAKEXEN_RELEASE");
   ASSERT_FALSE(opened);
-  EXPECT_NE(opened.error().message.find("older than 4.17"), std::string::npos)
-      << opened.error().message;
+  EXPECT_NE(opened.error().text().find("older than 4.17"), std::string::npos)
+      << opened.error().text();
 }
 
 TEST_F(XenHypervisorTest, F8_ReadsUniqueIdsSinceXen421) {
@@ -136,7 +136,7 @@ TEST_F(XenHypervisorTest, ErrorInOrdinaryGuestIncludesHint) {
   for (const char* const release : {"4.17", "4.22", "future"}) {
     ::setenv("FAKEXEN_RELEASE", release, 1);
     const auto opened = XenHypervisor::open({});
-    const std::string message = opened ? "" : opened.error().message;
+    const std::string message = opened ? "" : opened.error().text();
     EXPECT_NE(message.find("not permitted. hint: run the daemon in dom0"), std::string::npos)
         << release << ": " << message;
   }
@@ -269,7 +269,7 @@ TEST_F(XenHypervisorTest, InheritedDescriptorKeepsItsPorts) {
 
 std::string event_device_error(int fd) {
   const auto checked = check_event_device(fd);
-  return checked ? "" : checked.error().message;
+  return checked ? "" : checked.error().text();
 }
 
 TEST_F(XenHypervisorTest, H8_DistinguishesEventChannelDeviceFromOtherDescriptors) {

@@ -6,8 +6,31 @@
 #include <memory>
 #include <string>
 
+#include "store/base/error_text.hh"
+
 namespace vxs {
 namespace {
+
+TEST(Result, KindAndHintReachAnotherProcess) {
+  using enum Error::Kind;
+  for (const Error::Kind kind : {kIo, kDamaged, kNotFound, kInvalid, kRejected}) {
+    for (const char* hint : {"", "try again"}) {
+      const Error error = decode_error(encode_error({kind, 0, "[invalid] a\nb", hint}), kIo);
+      EXPECT_EQ(error.kind, kind);
+      EXPECT_EQ(error.message, "[invalid] a\nb");
+      EXPECT_EQ(error.hint, hint);
+    }
+  }
+  EXPECT_EQ(encode_error(rejected("full", "wait").value()), "[rejected] full\nhint: wait");
+}
+
+TEST(Result, ErrorOfAnotherVersionKeepsItsText) {
+  for (const char* text : {"invalid pin name", "[future] failure"}) {
+    const Error error = decode_error(text, Error::Kind::kRejected);
+    EXPECT_EQ(error.kind, Error::Kind::kRejected);
+    EXPECT_EQ(error.message, text);
+  }
+}
 
 TEST(Result, OsErrorKeepsErrnoAndDescribesIt) {
   const Error error = os_error("cannot open", "/a", ENOENT).value();

@@ -23,15 +23,15 @@ TEST_F(RecoveryTest, ReportsDamageWithinPublishedLengthOfMappedSegment) {
   const std::string before = env.contents(file);
   ASSERT_FALSE(w.open());
   EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
-  EXPECT_NE(w.error.message.find(file), std::string::npos) << w.error.message;
-  EXPECT_NE(w.error.message.find("byte " + std::to_string(offset)), std::string::npos);
-  EXPECT_NE(w.error.message.find("#20 "), std::string::npos) << w.error.message;
-  EXPECT_NE(w.error.message.find("vxs fsck"), std::string::npos);
+  EXPECT_NE(w.error.text().find(file), std::string::npos) << w.error.text();
+  EXPECT_NE(w.error.text().find("byte " + std::to_string(offset)), std::string::npos);
+  EXPECT_NE(w.error.text().find("#20 "), std::string::npos) << w.error.text();
+  EXPECT_NE(w.error.text().find("vxs fsck"), std::string::npos);
   EXPECT_EQ(env.contents(file), before);
 
   // With accept_damage, the journal opens read-only with the records that precede the damage.
   w.options.accept_damage = true;
-  ASSERT_TRUE(w.open()) << w.error.message;
+  ASSERT_TRUE(w.open()) << w.error.text();
   EXPECT_EQ(w.journal->last_seq(), 20U);
   EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(20));
   EXPECT_TRUE(w.journal->failing());
@@ -59,7 +59,7 @@ TEST_F(RecoveryTest, RestoresRingDataOnlyDirectlyAfterCleanShutdown) {
     EXPECT_TRUE(write_checkpoint(env, kDirectory, meta, w.store->tree, w.system).has_value());
     kill(w);
   };
-  ASSERT_TRUE(w.open()) << w.error.message;
+  ASSERT_TRUE(w.open()) << w.error.text();
   EXPECT_EQ(w.report.rings, "");
   shut_down_with("first");
   ASSERT_TRUE(w.open());
@@ -115,14 +115,14 @@ TEST_F(RecoveryTest, IncompleteLastRecordIsAcceptedOnlyInCopyFromAnotherBoot) {
   ASSERT_FALSE(w.open());
   EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
   w.options.boot_id = kOtherBoot;
-  ASSERT_TRUE(w.open()) << w.error.message;
+  ASSERT_TRUE(w.open()) << w.error.text();
   EXPECT_EQ(w.journal->last_seq(), 39U);
   EXPECT_EQ(w.report.bytes_truncated, 25U);
   EXPECT_FALSE(w.report.notes.empty());
   EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(39));
   ASSERT_TRUE(w.commit());
   kill(w);
-  ASSERT_TRUE(w.open()) << w.error.message;
+  ASSERT_TRUE(w.open()) << w.error.text();
   EXPECT_EQ(w.journal->last_seq(), 40U);
   EXPECT_EQ(w.report.bytes_truncated, 0U) << "the first recovery should have truncated the journal";
   EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(40));
@@ -137,8 +137,8 @@ TEST_F(RecoveryTest, MissingMiddleSegmentIsDamage) {
   ASSERT_TRUE(env.remove_file(files[1]));
   ASSERT_FALSE(w.open());
   EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
-  EXPECT_NE(w.error.message.find(files[0]), std::string::npos) << w.error.message;
-  EXPECT_NE(w.error.message.find("a later segment continues"), std::string::npos);
+  EXPECT_NE(w.error.text().find(files[0]), std::string::npos) << w.error.text();
+  EXPECT_NE(w.error.text().find("a later segment continues"), std::string::npos);
 }
 
 TEST_F(RecoveryTest, CorruptHeaderIsDamageUnlessCoveredByCheckpoint) {
@@ -149,13 +149,13 @@ TEST_F(RecoveryTest, CorruptHeaderIsDamageUnlessCoveredByCheckpoint) {
   const std::string good = env.contents(files[1]);
   env.damage(files[1], 20);
   ASSERT_FALSE(w.open());
-  EXPECT_NE(w.error.message.find("header is damaged"), std::string::npos) << w.error.message;
+  EXPECT_NE(w.error.text().find("header is damaged"), std::string::npos) << w.error.text();
   env.put_file(files[1], good);
   ASSERT_TRUE(w.open());
   ASSERT_TRUE(w.checkpoint());  // the segments are still kept for the history
   kill(w);
   env.damage(files[1], 20);
-  ASSERT_TRUE(w.open()) << w.error.message;
+  ASSERT_TRUE(w.open()) << w.error.text();
   EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(400));
 }
 
@@ -170,7 +170,7 @@ TEST_F(RecoveryTest, DamagedCheckpointFallsBackToOlderCheckpointAndRecords) {
   }
   kill(w);
   env.damage(std::string(kDirectory) + "/" + checkpoint_name(30), 300);
-  ASSERT_TRUE(w.open()) << w.error.message;
+  ASSERT_TRUE(w.open()) << w.error.text();
   EXPECT_EQ(w.report.checkpoint_seq, 10U);
   EXPECT_EQ(w.journal->last_seq(), 40U);
   EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(40));
@@ -198,8 +198,8 @@ TEST_F(RecoveryTest, InapplicableRecordIsDamageAndIsNotPartiallyApplied) {
       w.journal->append(CommitRecord{.seq = 11, .kind = CommitKind::kSingle, .changes = changes}));
   kill(w);
   ASSERT_FALSE(w.open());
-  EXPECT_NE(w.error.message.find("inconsistent with the state"), std::string::npos)
-      << w.error.message;
+  EXPECT_NE(w.error.text().find("inconsistent with the state"), std::string::npos)
+      << w.error.text();
   w.options.accept_damage = true;
   ASSERT_TRUE(w.open());
   EXPECT_EQ(w.journal->last_seq(), 10U);
@@ -213,14 +213,14 @@ TEST_F(RecoveryTest, RemovesPreparedSegmentsAndTemporaryFiles) {
   env.put_file(std::string(kDirectory) + "/" + segment_name(10), "");
   env.put_file(std::string(kDirectory) + "/" + checkpoint_name(4) + ".tmp", "half");
   env.put_file(std::string(kDirectory) + "/lost+found", "not ours");
-  ASSERT_TRUE(w.open()) << w.error.message;
+  ASSERT_TRUE(w.open()) << w.error.text();
   EXPECT_EQ(w.journal->last_seq(), 5U);
   EXPECT_TRUE(w.report.interrupted_checkpoint);
   const auto names = env.names();
   EXPECT_EQ(std::count(names.begin(), names.end(), std::string(kDirectory) + "/" + segment_name(9)),
             0);
   EXPECT_EQ(names.size(), 3U) << "expected the old segment, the new segment and the unrelated file";
-  ASSERT_TRUE(w.open()) << w.error.message;
+  ASSERT_TRUE(w.open()) << w.error.text();
   EXPECT_FALSE(w.report.interrupted_checkpoint);
 }
 
@@ -236,8 +236,8 @@ TEST_F(RecoveryTest, OtherSegmentVersionsAreRejectedAndLeftUnchanged) {
     env.put_file(files.front(), bytes);
     ASSERT_FALSE(w.open());
     EXPECT_EQ(w.error.kind, Error::Kind::kRejected);
-    EXPECT_NE(w.error.message.find("format version " + std::to_string(version)), std::string::npos);
-    EXPECT_NE(w.error.message.find("vxs export"), std::string::npos);
+    EXPECT_NE(w.error.text().find("format version " + std::to_string(version)), std::string::npos);
+    EXPECT_NE(w.error.text().find("vxs export"), std::string::npos);
     EXPECT_EQ(segments(), files);
     EXPECT_EQ(env.contents(files.front()), bytes);
   }
@@ -280,7 +280,7 @@ TEST_F(RecoveryTest, SkipsUnknownRecordTypeOnlyIfMarkedSkippable) {
                                  std::endian::little);
     env.put_file(file, bytes);
     if (skip) {
-      ASSERT_TRUE(w.open()) << w.error.message;
+      ASSERT_TRUE(w.open()) << w.error.text();
       EXPECT_EQ(w.journal->last_seq(), 6U);
       kill(w);
       for (const auto& name : segments()) {
@@ -301,7 +301,7 @@ TEST_F(RecoveryTest, OpensAsFailingOnFullOrReadOnlyDiskAndResumes) {
     Workload w(env, small_options(), 12);
     fill(w, 25);
     env.fail(kAnyModification, 1, code, true);
-    ASSERT_TRUE(w.open()) << w.error.message;
+    ASSERT_TRUE(w.open()) << w.error.text();
     EXPECT_TRUE(w.journal->failing());
     EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(25));
     const auto rejected = w.journal->append(CommitRecord{.seq = 26});
@@ -314,7 +314,7 @@ TEST_F(RecoveryTest, OpensAsFailingOnFullOrReadOnlyDiskAndResumes) {
     ASSERT_TRUE(w.commit());
     ASSERT_TRUE(w.make_durable());
     kill(w);
-    ASSERT_TRUE(w.open()) << w.error.message;
+    ASSERT_TRUE(w.open()) << w.error.text();
     EXPECT_EQ(w.journal->last_seq(), 26U);
     EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(26));
   }
@@ -329,7 +329,7 @@ TEST_F(RecoveryTest, InapplicableStateRecordIsDamageAndEarlierStateIsServed) {
   ASSERT_FALSE(w.open());
   EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
   w.options.accept_damage = true;
-  ASSERT_TRUE(w.open()) << w.error.message;
+  ASSERT_TRUE(w.open()) << w.error.text();
   EXPECT_EQ(w.journal->last_seq(), 30U);
   EXPECT_TRUE(w.system_state_matches());
 }
@@ -360,12 +360,12 @@ TEST_F(RecoveryTest, ResetOnRebootAlsoDropsSystemState) {
   ASSERT_NE(w.system, SystemState{});
   kill(w);
   w.options.boot_id = kOtherBoot;
-  ASSERT_TRUE(w.open()) << w.error.message;
+  ASSERT_TRUE(w.open()) << w.error.text();
   EXPECT_TRUE(w.system_state_matches()) << "the state should be restored";
   kill(w);
   w.options.boot_id = kBoot;
   w.options.restore_on_reboot = false;
-  ASSERT_TRUE(w.open()) << w.error.message;
+  ASSERT_TRUE(w.open()) << w.error.text();
   EXPECT_EQ(w.system, SystemState{});
   EXPECT_GT(w.report.last_connection, 0U) << "connection IDs must not be reused";
 }
