@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "protocol/escape.hh"
+#include "store/history/format/history_source.hh"
 #include "store/history/format/message_builder.hh"
 
 namespace vxs::store {
@@ -224,6 +225,30 @@ TEST(CommitMessage, StrictParsingUsesOnlyValidLastParagraph) {
   EXPECT_EQ(CommitMessage::parse_strict("s\n\nSeq: 1\nprose\n\nSeq: 2\n\n").seq, 2U);
   EXPECT_EQ(CommitMessage::parse_strict("s\n\nSeq: 1\nprose\n").seq, std::nullopt);
   EXPECT_EQ(CommitMessage::parse_strict("Seq: 1\n").seq, std::nullopt);
+}
+
+TEST(CommitMessage, WordsOfALaterVersionAreUnknownButKept) {
+  const auto request = RequestTrailer::parse("rename /a /b");
+  EXPECT_EQ(request.op(), Op::kUnknown);
+  EXPECT_EQ(request.format(), "rename /a /b");
+  const auto event = DomainEvent::parse("paused briefly");
+  EXPECT_EQ(event.op, Op::kUnknown);
+  EXPECT_EQ(event.word, "paused");
+  EXPECT_EQ(DomainEvent::parse("rm").op, Op::kUnknown);
+  EXPECT_EQ(kShutdownReasons.parse("reason-9"), ShutdownReason::kUnknown);
+  EXPECT_EQ(parse_history_source("ingested-dump-1.future.masked").caveats,
+            std::vector{Caveat::kMasked});
+}
+
+TEST(CommitMessage, CaveatsKeepTheirOrder) {
+  const std::string id = "ingested-dump-partial-no-permissions-2.merged.assumed-dom0.skipped";
+  EXPECT_EQ(ingested_boot_id(parse_history_source(id), 2), id);
+}
+
+TEST(CommitMessage, ClientCannotForgeAReset) {
+  EXPECT_TRUE(CommitMessage::parse(make_reset_message({})).is_reset());
+  EXPECT_FALSE(CommitMessage::parse(make_snapshot_message({})).is_reset());
+  EXPECT_FALSE(CommitMessage::parse("reset: write /a 1\n\nSeq: 1\nDomain: 0\n").is_reset());
 }
 
 }  // namespace
