@@ -309,7 +309,7 @@ testRecording(
       ['compare', 'from=2'],
     ]) {
       await show(`${view}?${fields}`);
-      await see(`.view.${view} .placeholder.expired`, 'older history has expired');
+      await see(`.view.${view} .placeholder`, 'older history has expired');
     }
   },
 );

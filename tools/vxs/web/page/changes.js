@@ -4,6 +4,7 @@ import { GraphCell } from './graph.js';
 import { html, useState } from './preact.js';
 import { collisionsOf, describeOutcome, isAttempt, kindOf, kinds } from './races.js';
 import { routeUrl, urlWith } from './route.js';
+import { parseVmLabel } from './vms.js';
 import {
   formatDate,
   formatDateTime,
@@ -36,11 +37,14 @@ import { explainPermissions, isErrorValue, parseDevicePath } from './xen.js';
 const revisionOf = (row) => String(row.seq ?? row.commit);
 const dayOf = (row) => formatDate(parseTime(row.time));
 
+/// The description of a shutdown is its `Domain-Event:` trailer, which is a stored format.
+const crashEvents = new Set(['shutdown crash', 'shutdown watchdog']);
+
 /// Whether a change is an error report, a refused request or a crash.
 const isFailure = (row) =>
   row.is_error ||
   row.op === 'refused' ||
-  (row.op === 'shutdown' && /crash|watchdog/.test(row.description));
+  (row.op === 'shutdown' && crashEvents.has(row.description));
 
 const describe = ({ op, description }) =>
   op === 'perms'
@@ -276,7 +280,7 @@ function ChangeDetails({ row, view }) {
   const parent = row.started_by ?? {};
   const changes = row.changes ?? [];
   const time = parseTime(row.time);
-  const vm = row.vm_label && `dom${/(\d+)\)?$/.exec(row.vm_label)?.[1]}@${revisionOf(row)}`;
+  const vm = row.vm_label && `dom${parseVmLabel(row.vm_label)?.domid}@${revisionOf(row)}`;
   return html`
     <p class=${classes('subject', isFailure(row) && 'cause')}>${describe(row)}</p>
     <${Outcome} row=${row} />

@@ -20,6 +20,7 @@ import {
   rowHeight,
   timeTicks,
 } from './transaction_layout.js';
+import { parseVmLabel } from './vms.js';
 import { classes } from './widgets.js';
 
 /// Returns the visible range and the functions that change it. The range follows `focus` until the
@@ -91,7 +92,7 @@ function Mark({ mark, place: { y, next }, x, width, isSelected, isRelated }) {
   const { transaction } = row;
   const right = Math.min(x(mark.to), width + 8);
   const left = Math.min(Math.max(x(mark.from), -4), right - 4);
-  const vm = row.vm_label?.replace(/ \(dom\d+\)$/, '');
+  const vm = parseVmLabel(row.vm_label)?.name;
   const caption =
     vm && row.vm_label !== client && !row.description.includes(vm)
       ? `${vm}: ${row.description}`

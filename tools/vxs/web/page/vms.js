@@ -16,10 +16,17 @@ export const vmLabel = (instance) =>
 export const vmUrl = (instance, fields = {}) =>
   routeUrl('timeline', { ...fields, vm: instanceKey(instance) });
 
+/// Parses "web1 (dom7)" or "dom7", the forms that the JSON schema specifies for `vm_label`.
+/// Returns null for anything else.
+export function parseVmLabel(label) {
+  const match = /^dom(\d+)$|^(.*) \(dom(\d+)\)$/.exec(label ?? '');
+  return match && { name: match[2] ?? label, domid: Number(match[1] ?? match[3]) };
+}
+
 /// Whether a row of `vxs top` is a guest that puts load on the host. The same rate is normal for a
 /// toolstack, and for a guest during the second in which its drivers connect.
 export const isNoisyGuest = (row) =>
-  row.peak_per_second >= 10 && row.change_count >= 200 && /^dom\d+$| \(dom\d+\)$/.test(row.author);
+  row.peak_per_second >= 10 && row.change_count >= 200 && parseVmLabel(row.author) !== null;
 
 const verdicts = {
   healthy: ['✓', 'Healthy'],

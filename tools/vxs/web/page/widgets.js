@@ -31,9 +31,11 @@ export function Panel({ title, close, kind, tools, children }) {
 /// Shown instead of an empty result: the error, a loading message or `emptyText`.
 export function Placeholder({ error, isComplete, emptyText }) {
   if (error && error.status !== 404) return html`<p class="placeholder error">${error.message}</p>`;
-  if (/\bha(s|ve) expired\b/.test(error?.message))
-    return html`<p class="placeholder expired">${error.message}</p>`;
-  return html`<p class="placeholder">${isComplete ? emptyText : 'Loading…'}</p>`;
+  if (!isComplete && !error) return html`<p class="placeholder">Loading…</p>`;
+  // vxs explains why it found nothing, for example because the history has expired.
+  const reason = error?.message ?? '';
+  const isNew = reason !== '' && reason.toLowerCase() !== emptyText?.toLowerCase();
+  return html`<p class="placeholder">${emptyText}${isNew && html`<small>${reason}</small>`}</p>`;
 }
 
 /// Reports the expired or unrecorded history that limits a result. `ranges` is `expired` from
