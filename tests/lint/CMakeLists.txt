@@ -3,6 +3,9 @@ set(VXS_TIER lint)
 # The product's #include lines follow its libraries, and there are no cycles.
 vxs_add_test(check_layers COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/check-layers)
 
+# No behaviour depends on the wording of a message, and no hint is lost.
+vxs_add_test(check_wording COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/check-wording)
+
 # Every conformance item has a test or a reason for not having one.
 vxs_add_test(conformance_doc COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/conformance-doc --check)
 
