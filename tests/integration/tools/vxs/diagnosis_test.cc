@@ -150,7 +150,7 @@ TEST_F(VxsDiagnosisTest, NameIsAmbiguousOnlyIfSeveralDomainsExist) {
   EXPECT_THAT(vxs({"why", "web"}), StartsWith("1 web (dom6) failed to start"));
   start(7, "web");
   EXPECT_THAT(vxs({"why", "web"}), AllOf(StartsWith("2 "), HasSubstr("ambiguous"),
-                                         HasSubstr("web (dom7), web (dom6);")));
+                                         HasSubstr("web (dom7), web (dom6) hint: ")));
   EXPECT_THAT(vxs({"why", uuid(6)}), StartsWith("1 web (dom6)"));
   EXPECT_THAT(vxs({"why", "absent"}), AllOf(StartsWith("5 "), HasSubstr("cannot find VM")));
 }

@@ -29,13 +29,13 @@ struct Ingested {
 
   // Returns the records of a log between its first snapshot and its last commit.
   [[nodiscard]] Lines records() const {
-    if (!report) return {report.error().message};
+    if (!report) return {report.error().text()};
     EXPECT_EQ(history.lines.back(), "end of log");
     return {history.lines.begin() + 1, history.lines.end() - 1};
   }
   // Returns "PATH=VALUE" for each node that has a value.
   [[nodiscard]] Lines values() const {
-    if (!report) return {report.error().message};
+    if (!report) return {report.error().text()};
     Lines lines;
     for (const auto& [path, node] : history.nodes()) {
       if (!node.value.empty()) lines.push_back(path + '=' + node.value);
