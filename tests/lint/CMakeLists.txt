@@ -6,6 +6,9 @@ vxs_add_test(check_layers COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/check-layers)
 # Only store/xen spells the paths of Xen's toolstacks and drivers.
 vxs_add_test(xen_paths COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/xen_paths_test.py)
 
+# No behaviour depends on the wording of a message, and no hint is lost.
+vxs_add_test(check_wording COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/check-wording)
+
 # Every conformance item has a test or a reason for not having one.
 vxs_add_test(conformance_doc COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/conformance-doc --check)
 

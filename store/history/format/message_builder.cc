@@ -58,7 +58,7 @@ class FieldBuilder {
     for (const FormattedChange& change : changes) {
       if (requests.size() == kMaxRequests || bytes + change.path.size() > kMaxRequestBytes) break;
       RequestTrailer& request = requests.emplace_back();
-      request.op = change_verb(change.kind);
+      request.verb = change_verb(change.kind);
       request.implicit = change.implicit && change.kind == ChangeKind::kCreate;
       request.path = escape(change.path);
       if (change.kind != ChangeKind::kRemove) request.value = change.value;
@@ -319,9 +319,9 @@ std::string make_snapshot_message(const SnapshotParts& parts) {
 }
 
 std::string make_reset_message(const SnapshotParts& parts) {
-  return format_snapshot(
-      "reset: empty tree at #" + std::to_string(parts.seq) + ": " + protocol::escaped(parts.reason),
-      parts);
+  return format_snapshot(std::string(kResetTag) + "empty tree at #" + std::to_string(parts.seq) +
+                             ": " + protocol::escaped(parts.reason),
+                         parts);
 }
 
 std::string format_identity(std::string_view name, DomId domid, std::string_view host) {

@@ -73,7 +73,7 @@ bool may_touch(const HistoryCommit& commit, std::string_view path) {
   if (path == "/" || path.empty()) return true;
   return std::ranges::any_of(commit.message.requests, [&](const RequestTrailer& request) {
     return !request.is_listed() || protocol::is_within(request.path, path) ||
-           (request.op == "rm" && protocol::is_below(path, request.path));
+           (request.op() == Op::kRm && protocol::is_below(path, request.path));
   });
 }
 

@@ -59,20 +59,15 @@ Result<void> Retention::load_pins() {
 }
 
 Result<void> Retention::pin(const std::string& name, const ObjectId& commit) {
-  if (!is_pin_name(name)) {
-    return rejected(
-        "invalid pin name '" + protocol::escaped(name) +
-        "': expected up to 100 letters, digits, '-', '_' or '.', starting with a letter; it must "
-        "not contain '..' or end with '.' or '.lock'");
-  }
+  VXS_TRY(check_pin_name(name));
   const auto names = VXS_TRY(files_.ref_names(std::string(kPinRefPrefix)));
   if (std::ranges::binary_search(names, name)) {
-    return rejected("pin '" + name + "' already exists; remove it first or choose another name");
+    return rejected("pin '" + name + "' already exists", "remove it first or choose another name");
   }
   if (names.size() >= kMaxPins) {
     return rejected(
-        fmt::format("cannot create pin '{}': the limit of {} pins is reached; remove a pin first",
-                    name, kMaxPins));
+        fmt::format("cannot create pin '{}': the limit of {} pins is reached", name, kMaxPins),
+        "remove a pin first");
   }
   const EpochNumber number = VXS_TRY(epochs_.find(commit));
   if (number == 0)
@@ -83,10 +78,10 @@ Result<void> Retention::pin(const std::string& name, const ObjectId& commit) {
   if (number == epochs_.current().number || is_pinned(epochs_.current()))
     total += 2 * epoch_capacity();  // It still grows.
   if (!pinned_.contains(number) && total > max_size_ / kPinnedSizeDivisor) {
-    return rejected(
-        fmt::format("cannot create pin '{}': the pinned epochs would need up to {}, which is more "
-                    "than half of max-size; remove a pin or raise max-size in [history]",
-                    name, format_size(total)));
+    return rejected(fmt::format("cannot create pin '{}': the pinned epochs would need up to {}, "
+                                "which is more than half of max-size",
+                                name, format_size(total)),
+                    "remove a pin or raise max-size in [history]");
   }
   VXS_TRY(files_.write_ref(pin_ref(name), commit));
   pinned_.insert(number);
@@ -95,7 +90,7 @@ Result<void> Retention::pin(const std::string& name, const ObjectId& commit) {
 
 Result<void> Retention::unpin(const std::string& name) {
   const auto commit = VXS_TRY(is_pin_name(name) ? files_.read_ref(pin_ref(name)) : ObjectId{});
-  if (commit.is_null()) return rejected("pin '" + protocol::escaped(name) + "' does not exist");
+  if (commit.is_null()) return not_found("pin '" + protocol::escaped(name) + "' does not exist");
   VXS_TRY(files_.remove_ref(pin_ref(name)));
   return load_pins();
 }

@@ -96,8 +96,8 @@ class NewHistory final : public ingest::HistorySink {
     for (unsigned number = 2; ::mkdir(path_.c_str(), 0700) != 0; ++number) {
       if (errno != EEXIST) return os_error("cannot create", path_, errno);
       if (!may_number_) {
-        return rejected("cannot create " + path_ +
-                        ": it already exists; hint: remove it or choose another --output");
+        return rejected("cannot create " + path_ + ": it already exists",
+                        "remove it or choose another --output");
       }
       path_ = fmt::format("{}-{}.git", stem, number);
     }
@@ -169,7 +169,7 @@ Json ingest_json(const std::string& path, const ingest::IngestReport& result,
   return {{"repository", path},
           {"format", kind == SourceKind::kDump ? "dump" : log_format},
           {"is_partial", result.source.is_partial},
-          {"caveats", store::describe_caveats(warnings.caveats())},
+          {"caveats", result.source.describe_caveats()},
           {"has_permissions", result.source.has_permissions},
           {"nodes", result.nodes},
           {"change_count", result.counts.commits},
@@ -189,8 +189,7 @@ std::string shell_word(const std::string& word) {
   return quoted + '\'';
 }
 
-void print_ingested(Output& out, const std::string& path, const ingest::IngestReport& result,
-                    std::string_view caveats) {
+void print_ingested(Output& out, const std::string& path, const ingest::IngestReport& result) {
   const ingest::ReplayCounts& counts = result.counts;
   const bool is_dump = result.source.kind == SourceKind::kDump;
   std::string text =
@@ -207,11 +206,11 @@ void print_ingested(Output& out, const std::string& path, const ingest::IngestRe
                           reader::format_local_time(*counts.start_us / kSecondUs * kSecondUs),
                           reader::format_local_time(*result.end_us / kSecondUs * kSecondUs)));
   }
-  if (result.source.is_partial && !store::kFiltered.applies_to(caveats)) {
+  if (result.source.is_partial && !result.source.has(store::Caveat::kFiltered)) {
     out.write(is_dump ? "The dump covers only part of the tree.\n"
                       : "It begins after the start of the daemon, so older nodes are missing.\n");
   }
-  for (const std::string& caveat : store::describe_caveats(caveats)) {
+  for (const std::string& caveat : result.source.describe_caveats()) {
     out.write("Note: " + caveat + ".\n");
   }
   out.write("\nNext:\n");
@@ -240,8 +239,8 @@ int run(Context& context, const IngestArguments& arguments) {
     const std::string name = path == "-" ? "standard input" : path;
     if (store::migration::looks_like_saved_state(file->text())) {
       return report(context, rejected("cannot ingest " + name +
-                                      ": it is the saved state of a daemon, not a dump or log; "
-                                      "hint: use 'vxs import' to create a store from it"));
+                                          ": it is the saved state of a daemon, not a dump or log",
+                                      "use 'vxs import' to create a store from it"));
     }
     inputs.push_back({.name = name, .text = file->text()});
     total_bytes += file->text().size();
@@ -265,7 +264,7 @@ int run(Context& context, const IngestArguments& arguments) {
   if (context.json()) {
     context.out.write(json_line("ingest", ingest_json(history.path(), *result, warnings)));
   } else {
-    print_ingested(context.out, history.path(), *result, warnings.caveats());
+    print_ingested(context.out, history.path(), *result);
   }
   return kExitOk;
 }

@@ -113,7 +113,7 @@ class VmLister {
     const auto source = VXS_TRY(reader::history_source(repository_));
     if (options_.orphans && source.is_partial) {
       return not_found(
-          "cannot identify orphaned nodes: partial input does not show which domains exist\nhint: "
+          "cannot identify orphaned nodes: partial input does not show which domains exist",
           "ingest the complete output of 'xenstore-ls -fp'");
     }
     if (options_.orphans && options_.vm.empty()) return not_found("no orphaned nodes");
@@ -250,7 +250,7 @@ class VmLister {
     std::string duration =
         format_elapsed((vm.ended_at ? vm.ended_at->time_us : vm.until_us) - start.time_us);
     if (start.is_inferred) duration = vm.has_times ? '>' + duration : "-";
-    std::string state = escape_line_breaks(diagnosis.state());
+    std::string state = escape_line_breaks(diagnosis.describe_state());
     const diagnosis::Finding* const cause = diagnosis.cause();
     if (cause != nullptr && cause->device.empty() && !vm.has_crashed() && !vm.awaits_migration)
       state += ", " + cause->headline;

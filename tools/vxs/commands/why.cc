@@ -75,11 +75,12 @@ Result<std::set<std::string>> select_devices(const diagnosis::Diagnosis& diagnos
 Result<Instance> find_instance(const Investigator& investigator, const std::string& vm) {
   auto instance = investigator.find(vm);
   if (instance || instance.error().kind != Error::Kind::kNotFound) return instance;
-  return not_found(instance.error().message +
-                   "\nhint: a start that fails before the domain is named leaves little or no "
-                   "trace in Xenstore, "
-                   "for example if the name is in use or the configuration is invalid; run 'vxs "
-                   "why' and read the toolstack's output");
+  const std::string& hint = instance.error().hint;
+  return with_hint(instance.error(),
+                   (hint.empty() ? "a" : hint + ". A") +
+                       " start that fails before the domain is named leaves little or no trace in "
+                       "Xenstore, for example if the name is in use or the configuration is "
+                       "invalid; run 'vxs why' and read the toolstack's output");
 }
 
 Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
@@ -115,7 +116,7 @@ class HostOverview {
     InstanceQuery query{.after_seq = since.seq, .since_us = since.time_us};
     // Someone who ingests a log wants to know about all of it.
     const auto head = VXS_TRY(reader::read_commit(repository_, investigator_.head().id));
-    const std::string scope = describe_scope(head.message.boot_id);
+    const std::string scope = describe_scope(head.source());
     if (since_text.empty() && scope.empty()) {
       query.since_us = investigator_.now_us() - kDefaultPeriodUs;
       query.max_recent = kDefaultRecentVms;
@@ -130,11 +131,12 @@ class HostOverview {
     const auto dom0 = VXS_TRY(investigator_.find_dom0_with_devices());
     const auto has_device = [](const diagnosis::Finding& found) { return !found.device.empty(); };
     if (dom0 && std::ranges::any_of(dom0->diagnosis.findings, has_device)) add(*dom0);
-    if (problems_.empty() && is_excerpt(head.message.boot_id)) {
+    if (problems_.empty() && head.source().is_excerpt()) {
       return not_found(
           fmt::format("cannot diagnose the host: the input shows {} and no failure, but it is "
-                      "partial\nhint: {}",
-                      plural(vm_count_, "VM"), diagnosis::kCompleteInputHint));
+                      "partial",
+                      plural(vm_count_, "VM")),
+          std::string(diagnosis::kCompleteInputHint));
     }
     std::ranges::stable_sort(problems_, std::greater<>(), [](const Instance& instance) {
       return std::pair(instance.diagnosis.verdict(), instance.diagnosis.findings.front().at.seq);

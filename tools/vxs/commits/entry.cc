@@ -5,7 +5,6 @@
 #include "protocol/escape.hh"
 #include "store/base/result.hh"
 #include "store/base/text.hh"
-#include "store/history/format/refusal.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
@@ -40,7 +39,8 @@ std::string short_commit_id(const reader::HistoryCommit& commit) {
 
 std::string_view change_subject(const reader::HistoryCommit& commit) {
   const auto parts = split_once(commit.subject, ": ");
-  const bool has_prefix = commit.is_merge() && parts && parts->first.starts_with("merge ");
+  const bool has_prefix =
+      parts && commit.is_merge() && commit.message.transaction && !commit.is_failed_transaction();
   return has_prefix ? parts->second : std::string_view(commit.subject);
 }
 
@@ -65,7 +65,7 @@ Json commit_time_json(const reader::HistoryCommit& commit) {
 }
 
 void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels) {
-  if (store::is_refusal(commit.domain_event()) && reader::domain_of(commit)) {
+  if (commit.event() == store::Op::kRefused && reader::domain_of(commit)) {
     const EntrySummary summary = summarise_entry(commit, labels);
     out.write(Colour::kCyan, summary.vm);
     out.write(": " + summary.description);

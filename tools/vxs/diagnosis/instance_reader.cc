@@ -13,7 +13,6 @@
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
-#include "store/history/format/caveats.hh"
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/history_source.hh"
 #include "store/history/format/meta_file.hh"
@@ -164,17 +163,16 @@ class InstanceReader {
   }
 
   void note_source(const HistoryCommit& first) {
-    const store::HistorySource source = store::parse_history_source(first.message.boot_id);
+    const store::HistorySource source = first.source();
     history_.has_times = source.has_times();
     history_.has_shutdown_events = !source.is_ingested();
     const bool is_created = std::ranges::any_of(first.message.requests, [&](const auto& request) {
       return request.path == domain_path_ + "/name" ||
              (request.path == domain_path_ && !request.implicit);
     });
-    const std::string_view boot_id = first.message.boot_id;
-    history_.is_filtered = store::kFiltered.applies_to(boot_id);
-    history_.is_partial = history_.is_filtered || (is_excerpt(boot_id) && !is_created);
-    history_.scope = describe_scope(boot_id);
+    history_.is_filtered = source.has(store::Caveat::kFiltered);
+    history_.is_partial = history_.is_filtered || (source.is_excerpt() && !is_created);
+    history_.scope = describe_scope(source);
   }
 
   /// Ends the instance because the next one has started.
@@ -209,7 +207,7 @@ class InstanceReader {
   Result<void> read_snapshot(const HistoryCommit& commit) {
     const Stamp stamp{commit.time_us, commit.message.newest_seq(), {}, true};
     const bool is_first = history_.records.empty();
-    if (commit.subject.starts_with("reset:") && !is_first) {
+    if (commit.message.is_reset() && !is_first) {
       history_.records.push_back({.stamp = stamp, .is_host_reboot = true});
       history_.records.back().stamp.is_inferred = false;
       is_finished_ = true;
@@ -239,8 +237,7 @@ class InstanceReader {
       record.gap_since_us = commit.time_us;
     }
     record.has_expired = commit.is_boundary();
-    record.is_lossy =
-        commit.message.gap && store::parse_history_source(commit.message.boot_id).is_ingested();
+    record.is_lossy = commit.message.gap && commit.source().is_ingested();
     if (record.is_lossy) follow_unlinked_domains();
     VXS_TRY(compare_trees(record, before, current.tree));
     add(std::move(record));
@@ -252,8 +249,9 @@ class InstanceReader {
   void infer_events(const Stamp& stamp, const ObjectId& before) {
     for (const DomId domid : domains_) {
       if (domid == 0 || history_.records.empty()) continue;
-      const auto add_event = [&](std::string event) {
-        history_.records.push_back({.stamp = stamp, .domain_event = std::move(event)});
+      const auto add_event = [&](store::Op op, std::string_view detail = {}) {
+        history_.records.push_back(
+            {.stamp = stamp, .domain_event = store::format_domain_event(op, detail)});
         history_.records.back().stamp.actor.domid = domid;
       };
       const std::string file = reader::domain_file(repository_, tree().root(), domid);
@@ -261,17 +259,17 @@ class InstanceReader {
       if (domid == domid_ && !file.empty()) {
         history_.incarnation =
             parse_integer<Incarnation>(store::domain_file_value(file, "incarnation")).value_or(0);
-        add_event("introduced");
+        add_event(store::Op::kIntroduced);
       }
       const std::string_view shutdown = store::domain_file_value(file, "shutdown");
       if (!shutdown.empty())
-        add_event(fmt::format("shutdown {}", shutdown.substr(shutdown.find(' ') + 1)));
+        add_event(store::Op::kShutdown, shutdown.substr(shutdown.find(' ') + 1));
       if (shutdown.empty() && !file.empty() &&
           !store::domain_file_value(old_file, "shutdown").empty())
-        add_event("resumed");
+        add_event(store::Op::kResumed);
       const bool is_missing = domid != domid_ && !history_.is_partial &&
                               !tree().find(xen::domain_path(domid)).value_or(std::nullopt);
-      if (is_missing || (file.empty() && !old_file.empty())) add_event("released");
+      if (is_missing || (file.empty() && !old_file.empty())) add_event(store::Op::kReleased);
     }
   }
 
@@ -306,9 +304,9 @@ class InstanceReader {
     const DomId author = record.stamp.actor.domid;
     if (!record.domain_event.empty()) {
       if (author == 0 || !domains_.contains(author)) return {};
-      if (author == domid_ && record.domain_event == "introduced")
+      if (author == domid_ && commit.event() == store::Op::kIntroduced)
         history_.incarnation = commit.message.incarnation.value_or(0);
-      if (record.domain_event == "released") record.stamp.actor.name = "Xen";
+      if (commit.event() == store::Op::kReleased) record.stamp.actor.name = "Xen";
       history_.records.push_back(std::move(record));
       return {};
     }
@@ -475,17 +473,11 @@ class InstanceReader {
 
 }  // namespace
 
-bool is_excerpt(std::string_view boot_id) {
-  const store::HistorySource source = store::parse_history_source(boot_id);
-  return source.is_partial || (source.has_times() && store::kSkipped.applies_to(boot_id));
-}
-
-std::string describe_scope(std::string_view boot_id) {
-  const store::HistorySource source = store::parse_history_source(boot_id);
+std::string describe_scope(const store::HistorySource& source) {
   if (!source.is_ingested()) return "";
-  std::vector<std::string> clauses = store::describe_caveats(boot_id);
+  std::vector<std::string> clauses = source.describe_caveats();
   if (!source.has_permissions) clauses.emplace_back("it has no permissions");
-  if (!store::kFiltered.applies_to(boot_id))
+  if (!source.has(store::Caveat::kFiltered))
     clauses.emplace_back("removed lines cannot always be detected");
   return fmt::format("{}{}; {}", source.is_partial ? "part of " : "",
                      source.has_times() ? "a log, up to its last line"

@@ -75,17 +75,17 @@ class ProblemFinder {
   }
 
   void check_daemon_down(const Error& error) {
-    if (error.message == client::not_vxenstored_error(health_.location.socket)) {
-      add("daemon-down", error.message + ".",
+    if (client::is_stock_daemon_error(error)) {
+      add("daemon-down", error.text() + ".",
           "Xenstore works, but no history is recorded. Run 'vxenstored-enable' to switch to "
           "vxenstored without disconnecting clients or guests.");
     } else if (client::is_unresponsive_error(error)) {
-      add("daemon-down", error.message + ".",
+      add("daemon-down", error.text() + ".",
           "The daemon or its supervisor is running, and stopping it would disconnect all clients. "
           "See 'journalctl -t xenstored'. If the daemon cannot accept clients, close idle ones "
           "('ss -xp' lists them) or shut down a domain.");
     } else {
-      add("daemon-down", error.message + ".",
+      add("daemon-down", error.text() + ".",
           "Xenstore requests block or fail until the daemon is back; guests keep running. See "
           "'journalctl -t xenstored'. " +
               health_.restart_advice.start_daemon);
@@ -108,8 +108,7 @@ class ProblemFinder {
           "few seconds. Check etcd, and 'journalctl -u vxenstored-ha' on each member.");
     } else if (member.is_serving() && !health_.daemon) {
       add("ha-member-down",
-          fmt::format("This host is the HA store's leader, but {}.",
-                      health_.daemon.error().message),
+          fmt::format("This host is the HA store's leader, but {}.", health_.daemon.error().text()),
           "Another member takes over if the daemon does not recover. See 'journalctl -u "
           "vxenstored-ha'.");
     } else if (member.leader_unreachable == true) {
@@ -281,12 +280,10 @@ class ProblemFinder {
           "dom{0} exceeded its memory quota. Check 'vxs quota {0}', raise 'memory' in the "
           "[quota] section of the configuration, and re-attach devices that did not connect.",
           domid);
-    } else if (watcher.find("(pid ") != std::string_view::npos) {
-      advice = "The client stopped reading until its event queue was full. Restart that client.";
     } else {
       advice =
-          "The kernel stopped reading until its event queue was full. Re-attach devices that did "
-          "not connect.";
+          "The client stopped reading until its event queue was full. Restart that client if it "
+          "has a pid; otherwise it is the kernel. Re-attach devices that did not connect.";
     }
     add("events-missed",
         fmt::format("{} could not be delivered, most recently at {} to {}.",
@@ -465,13 +462,10 @@ class ProblemFinder {
       add("replication-lagging", fmt::format("Replication to etcd has stopped: {}.", error),
           "Check that the replicator is running, and see its log: 'systemctl status "
           "vxenstored-replicate vxenstored-ha'.");
-    } else if (etcd.starts_with("no quorum")) {
+    } else if (!etcd.empty() && etcd != client::ReplicatorStatus::kEtcdOk) {
       add("replication-no-quorum", fmt::format("Replication to etcd has stopped: {}.", etcd),
           "Disks cannot be locked and requests to an HA store fail until etcd has a quorum again. "
           "Run 'vxs pool status'.");
-    } else if (!etcd.empty() && etcd != client::ReplicatorStatus::kEtcdOk) {
-      add("replication-lagging", fmt::format("Replication to etcd has stopped: {}.", etcd),
-          "Replication resumes automatically once that error is resolved.");
     } else if (const double lag = health_.replicator->lag_seconds.value_or(0);
                lag > kMaxReplicationLagSeconds && !health_.replicator->no_leader_seconds) {
       add("replication-lagging", fmt::format("Replication to etcd lags by {:.1f} s.", lag),

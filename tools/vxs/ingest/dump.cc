@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "protocol/path.hh"
+#include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/base/text.hh"
@@ -313,7 +314,7 @@ class DumpParser {
     if (is_whole_tree && damage_end_ <= first_ && has_backend_without_frontend(state_.tree)) {
       warn_of_damage(last_line_, "the dump may be filtered, because a backend has no frontend");
     }
-    if (damage_end_ > first_) warnings_.note(store::kSkipped);
+    if (damage_end_ > first_) warnings_.note(store::Caveat::kSkipped);
     return {.kind = store::HistorySource::Kind::kDump,
             .is_partial = damage_end_ > first_ || !is_whole_tree,
             .has_permissions = has_permissions_};
@@ -475,7 +476,7 @@ class DumpParser {
   [[nodiscard]] std::optional<std::string> group_root() {
     const auto as_prefix = [](const std::string& path) { return path == "/" ? "" : path; };
     const auto assume = [&](const std::string& path) {
-      if (path.starts_with(xen::kDom0Path)) warnings_.note(store::kAssumedDom0);
+      if (path.starts_with(xen::kDom0Path)) warnings_.note(store::Caveat::kAssumedDom0);
       return path;
     };
     const auto inferred = infer_listed_path(group_);
@@ -510,14 +511,14 @@ class DumpParser {
         return !is_full_;
       });
     } else {
-      warnings_.add(group_.front().line,
-                    "skipped " + plural(group_.size(), "indented node") +
-                        " whose location is unknown" +
-                        (group_break_ == Break::kListing ? "; hint: use --root" : ""));
+      warnings_.add(
+          group_.front().line,
+          hinted("skipped " + plural(group_.size(), "indented node") + " whose location is unknown",
+                 group_break_ == Break::kListing ? "use --root" : ""));
       // Text that is not near a listing, such as a VM's configuration, may just look like one.
       if (group_break_ != Break::kListing)
         damage_end_ = std::max(damage_end_, group_.back().index + 1);
-      warnings_.note(store::kSkipped);
+      warnings_.note(store::Caveat::kSkipped);
     }
     group_.clear();
     group_bytes_ = 0;
@@ -528,13 +529,15 @@ class DumpParser {
     if (last_line_.input == nullptr) {
       starts_at_top_ = path.rfind('/') == 0;
       if (first_ != 0) {
-        warnings_.add(entry.line,
-                      "the input has several dumps from different moments; skipped everything "
-                      "before this line; hint: ingest each dump separately");
-        warnings_.note(store::kSuperseded);
+        warnings_.add(
+            entry.line,
+            hinted("the input has several dumps from different moments; skipped everything "
+                   "before this line",
+                   "ingest each dump separately"));
+        warnings_.note(store::Caveat::kSuperseded);
       }
     } else if (entry.starts_listing) {
-      warnings_.note(store::kMerged);
+      warnings_.note(store::Caveat::kMerged);
     }
     last_line_ = entry.line;
     has_local_ = has_local_ || path == xen::kLocalPath;
@@ -544,7 +547,7 @@ class DumpParser {
         path.rfind('/') == 0 || (path.starts_with(xen::kVmPrefix) && path.ends_with("/name"));
     has_passed_domains_ |= has_dom0_ && is_landmark;
     has_permissions_ = has_permissions_ || !entry.perms.empty();
-    if (entry.is_masked) warnings_.note(store::kMasked);
+    if (entry.is_masked) warnings_.note(store::Caveat::kMasked);
   }
 
   void insert(const DumpEntry& entry, const std::string& path) {

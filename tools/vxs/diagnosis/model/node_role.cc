@@ -4,6 +4,7 @@
 #include <initializer_list>
 
 #include "protocol/path.hh"
+#include "store/base/error_text.hh"
 #include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 

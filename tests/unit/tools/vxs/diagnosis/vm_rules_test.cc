@@ -101,8 +101,8 @@ TEST(Crash, ComesBeforeAnUnrelatedNetworkFailure) {
 
 TEST(Crash, LoopEndsOnceGuestOutlivesItsPredecessors) {
   Scenario vm;
-  vm.history.short_runs = {{4, 980'000'000, {995'000'000, 90, {}}, "crash"},
-                           {3, 960'000'000, {975'000'000, 80, {}}, "crash"}};
+  vm.history.short_runs = {{4, 980'000'000, {995'000'000, 90, {}}, ShutdownReason::kCrash},
+                           {3, 960'000'000, {975'000'000, 80, {}}, ShutdownReason::kCrash}};
   EXPECT_EQ(vm.create().add_vif().result(), "failed crash_loop");
   EXPECT_EQ(vm.connect_vif().result(), "unknown crash_loop");
   EXPECT_EQ(vm.after(60).result(), "healthy");
@@ -157,7 +157,7 @@ TEST(Migration, XlMarksBothSidesByName) {
   source.by("xl[9]").write("control/shutdown", "suspend").by_guest().write("control/shutdown", "");
   source.shut_down("suspend").by("xl[9]").write("name", "web1--migratedaway").after(2).destroy();
   EXPECT_EQ(source.result(), "healthy");
-  EXPECT_EQ(source.diagnose().state(), "migrated out");
+  EXPECT_EQ(source.diagnose().describe_state(), "migrated out");
 }
 
 TEST(IncompleteEvidence, SilenceAcrossGapIsUnknown) {
