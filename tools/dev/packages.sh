@@ -28,9 +28,9 @@ pacman_packages=(
 build_packages=("${product_packages[@]}" libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev)
 
 # For tools/check: the stock daemons for comparison, manual page checks, packet traces, shell
-# completion and a file system that can be made to hang.
+# completion, a file system that can be made to hang, and the labels of the web UI.
 check_packages=(xen-utils e2fsprogs mold tshark fish zsh python3-jsonschema python3-pyxs curl
-  bindfs procps)
+  bindfs procps nodejs)
 
 # Node.js builds from other sources include npm.
 node_packages=()
