@@ -110,8 +110,9 @@ void limit_device(const Lifecycle& vm, const DeviceRecord& device, DeviceAssessm
     finding = unproven_device(vm, device);
   }
   const auto error = std::ranges::find_if(device.steps, &Step::is_error);
-  if (error != device.steps.end() && finding->message.find(error->text) == std::string::npos) {
-    finding->message += ". It has reported an error: " + error->text;
+  if (error != device.steps.end()) {
+    if (finding->message.find(error->text) == std::string::npos)  // Do not quote it twice.
+      finding->message += ". It has reported an error: " + error->text;
     finding->is_silence = false;
   }
   assessment.outcome = Outcome::kUnknown;
