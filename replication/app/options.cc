@@ -7,8 +7,10 @@
 #include <array>
 #include <limits>
 
+#include "daemon/client/pool_queries.hh"
 #include "daemon/config/file.hh"
 #include "daemon/config/options.hh"
+#include "daemon/config/salvage.hh"
 #include "protocol/path.hh"
 #include "replication/app/setup_command.hh"
 #include "replication/mirror/byte_budget.hh"
@@ -440,14 +442,37 @@ Result<void> apply_assignment(const config::Assignment& assignment, CLI::App& ap
 }
 
 /// Reads and applies the configuration files. REQUIRES: `app` has parsed the command line.
+/// Whether the command only reads the pool, so that an invalid setting need not prevent it.
+bool is_pool_query(const CLI::App& app) {
+  const CLI::App& command = *app.get_subcommands().front();
+  if (command.get_name() != "pool") return false;
+  const auto selected = command.get_subcommands();
+  return selected.empty() || client::is_pool_query(selected.front()->get_name());
+}
+
 Result<void> apply_config_files(CLI::App& app, Options& options) {
+  const auto tolerate = [&](const Error& error) -> Result<void> {
+    if (!is_pool_query(app)) return tl::unexpected(error);
+    fmt::print(stderr, "vxs pool: warning: ignoring invalid configuration: {}\n", error.text());
+    options.etcd.endpoint_cache.clear();  // The remaining settings may name another cluster.
+    return {};
+  };
   options.files = VXS_TRY(config::read_config_files(options.config, app.count("--config") > 0));
+  if (const auto listed = config::list_assignments(options.files); !listed) {
+    VXS_TRY(tolerate(listed.error()));
+    options.files = config::salvage_files(options.config, listed.error().message,
+                                          [](const config::ConfigFiles& files) {
+                                            return config::list_assignments(files).has_value();
+                                          });
+  }
   const auto assignments = VXS_TRY(config::list_assignments(options.files));
   for (const config::Assignment& assignment : assignments) {
     if (!assignment.overridden_at.empty()) continue;
     const auto result = apply_assignment(assignment, app);
     if (!result)
-      return invalid(assignment.location + ": " + result.error().message, result.error().hint);
+      VXS_TRY(
+          tolerate(invalid(assignment.location + ": " + result.error().message, result.error().hint)
+                       .value()));
   }
   return {};
 }

@@ -176,6 +176,11 @@ TEST_F(Pool, RunsAsVxsSubcommand) {
       "/a/b = \"c d\"\n");
   EXPECT_THAT(run_pool({"vxs", "--config", config, "--json", "pool"}).out,
               HasSubstr(R"("host":"host-c")"));
+  // An invalid setting does not prevent a query.
+  std::ofstream(config, std::ios::app) << "intervall = \"1s\"\n";
+  const CompletedProcess query = run_pool({"vxs", "--config", config, "--json", "pool"});
+  EXPECT_THAT(query.out, HasSubstr(R"("host":"host-c")"));
+  EXPECT_THAT(query.err, HasSubstr("intervall"));
 }
 
 // Regression test: the program aborted if reading a certificate or configuration file failed.
