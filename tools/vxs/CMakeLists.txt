@@ -30,6 +30,8 @@ vxs_library(vxs_tool
     context/location.cc
     context/past_node.cc
     context/since.cc
+    context/source_options.cc
+    context/suggested_command.cc
     commits/commit_details.cc
     commits/contention.cc
     commits/coverage.cc

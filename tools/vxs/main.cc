@@ -44,17 +44,21 @@ int main(int argc, char** argv) {
   using namespace vxs::tools;
   try {
     int exit_code = kExitOk;
-    const auto invocation = parse_command_line(all_commands(), argc, argv, exit_code);
+    auto invocation = parse_command_line(all_commands(), argc, argv, exit_code);
     if (!invocation) return check_output(std::cout.flush() ? 0 : errno, exit_code);
-    const auto& [common, command, usage] = *invocation;
+    auto& [common, command, usage] = *invocation;
     if (vxs::is_entropy_pending()) initialise_libgit2_without_entropy();
     Output out(common.colour);
     if (!common.no_pager && command.uses_pager && command.uses_pager()) out.start_pager();
     std::signal(SIGPIPE, SIG_IGN);  // Report a closed pipe as a failed write.
-    Context context{common, out};
-    exit_code = command.action(context);
-    // Omit the usage line for JSON consumers and for errors in the configuration file.
-    if (exit_code == kExitUsage && !context.json() && resolve_location(context.common)) {
+    const Needs needs = command.needs();
+    Source source(common, needs);
+    Context context{common, out, source};
+    auto accepted = accept_source_options(common, needs);
+    if (accepted && needs.modifies) accepted = source.read_files();
+    exit_code = accepted ? command.action(context) : report(context, accepted.error());
+    // Omit the usage line for JSON consumers and for errors in the choice of the source.
+    if (exit_code == kExitUsage && !context.json() && accepted && !source.has_rejected_files()) {
       std::cerr << usage;
     }
     out.flush();

@@ -92,6 +92,10 @@ struct Command {
     return options.back();
   }
 
+  void declare(Needs fixed) {
+    needs = [fixed] { return fixed; };
+  }
+
   void use_pager() {
     uses_pager = [] { return true; };
   }
@@ -107,6 +111,8 @@ struct Command {
 
   /// Runs the command and returns the exit code (exit_code.hh).
   std::function<int(Context&)> action;
+  /// Determines which sources the command accepts. The result may depend on the parsed options.
+  std::function<Needs()> needs = [] { return Needs(); };
   /// Called after parsing. Use a pager only for a read-only command whose output is finite and may
   /// be long. Empty: no pager.
   std::function<bool()> uses_pager;

@@ -29,13 +29,13 @@ struct GlobalOptions {
 void add_global_options(CLI::App& app, GlobalOptions& globals) {
   auto& [common, colour] = globals;
   app.add_option("--state-dir", common.state_dir,
-                 "Use this state directory (default: from the configuration)")
+                 "Use this state directory (default: the daemon's)")
       ->type_name("DIR");
   app.add_option("--config", common.config, "Read this vxenstored configuration file")
       ->type_name("FILE");
-  app.add_option("--repository", common.repository,
+  app.add_option("-R,--repository", common.repository,
                  "Read this history repository, such as a clone (default: "
-                 "<state-dir>/history.git)")
+                 "$VXS_REPOSITORY, or the daemon's)")
       ->type_name("DIR");
   app.add_flag("--trust-index", common.trust_index,
                "Use the index of a copy, which is faster; check it with vxs fsck first");
@@ -194,7 +194,9 @@ std::optional<Invocation> parse_command_line(const std::vector<CommandGroup>& gr
   CommandMap commands;
   for (const CommandGroup& group : groups) {
     for (const auto describe : group.commands) {
-      add_command(app, describe(), globals, commands).group(group.title);
+      Command command = describe();
+      globals.common.subjects[command.name] = command.needs().subject;
+      add_command(app, std::move(command), globals, commands).group(group.title);
     }
   }
   std::vector<std::string> help_topic;

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "store/base/cli11/cli11.hh"
+#include "store/base/error_text.hh"
 #include "store/base/text.hh"
 #include "tools/vxs/cli/suggestion.hh"
 
@@ -297,6 +298,13 @@ std::string describe_parse_error(const CLI::App& root, const CLI::ParseError& er
   if (&command == &root) return "missing command";
   for (const CLI::Option* const option : command.get_options()) {
     if (!option->get_required() || option->count() != 0) continue;
+    if (option_synopsis(*option) == "REV") {
+      return error_lines(
+          invalid(
+              "missing argument REV",
+              "a shell treats #83 as a comment, so write 83 or '#83'; HEAD is the newest change")
+              .value());
+    }
     return fmt::format("missing {} {}", option->get_positional() ? "argument" : "option",
                        option_synopsis(*option));
   }

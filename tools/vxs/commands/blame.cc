@@ -104,8 +104,8 @@ reader::ChainQuery blamed_range(const std::vector<reader::BlamedNode>& nodes, Se
 int run(Context& context, const BlameOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto found =
-      find_past_node(*repository, options.path, options.revision, IfDestroyed::kUseLastState);
+  const auto found = find_past_node(context, *repository, options.path, options.revision,
+                                    IfDestroyed::kUseLastState);
   if (!found) return report(context, found.error());
   const auto nodes = reader::blame(*repository, found->commit, found->path);
   if (!nodes) return report(context, nodes.error());
@@ -128,6 +128,7 @@ Command blame_command() {
   command.add("PATH", &options.path, "Xenstore path").required();
   add_at_option(command, options.revision);
   command.use_pager();
+  command.declare(kReadsHistory);
   command.examples = {"vxs blame /local/domain/0/backend/vif/1/0",
                       "vxs blame web1:memory/target --at 1h"};
   return command;

@@ -25,17 +25,20 @@ struct DiffOptions {
   bool starts = false;  ///< `from` and `to` name VMs whose starts are compared
 };
 
-Result<store::ObjectId> commit_at(const reader::Repository& repository,
+Result<store::ObjectId> commit_at(const Context& context, const reader::Repository& repository,
                                   const std::string& revision) {
   auto commit = find_revision(repository, revision);
   if (!commit) return commit;
-  return warn_if_squashed(repository, *commit, revision).map([&] { return *commit; });
+  return warn_if_squashed(context.common, repository, *commit, revision).map([&] {
+    return *commit;
+  });
 }
 
 /// Like commit_at(), but a time before the start of the history selects the oldest commit.
-Result<store::ObjectId> commit_at_or_oldest(const reader::Repository& repository,
+Result<store::ObjectId> commit_at_or_oldest(const Context& context,
+                                            const reader::Repository& repository,
                                             const std::string& revision) {
-  auto commit = commit_at(repository, revision);
+  auto commit = commit_at(context, repository, revision);
   if (commit || commit.error().kind != Error::Kind::kNotFound) return commit;
   const auto parsed = reader::parse_revision(repository, revision);
   if (!parsed || parsed->kind != reader::Revision::Kind::kTime) return commit;
@@ -101,7 +104,8 @@ Result<void> note_overwrites(Context& context, const reader::Repository& reposit
     return true;
   }));
   VXS_TRY(lost);
-  if (count > kMaxNotes) print_error("note: run 'vxs log --overwrites' to list the others");
+  if (count > kMaxNotes)
+    print_error(with_source(context.common, "note: run 'vxs log --overwrites' to list the others"));
   return {};
 }
 
@@ -119,9 +123,9 @@ int run(Context& context, const DiffOptions& raw_options) {
     }
     return report(context, error);
   };
-  const auto newer = commit_at(*repository, options.to);
+  const auto newer = commit_at(context, *repository, options.to);
   if (!newer) return report_revision(newer.error());
-  const auto older = commit_at_or_oldest(*repository, options.from);
+  const auto older = commit_at_or_oldest(context, *repository, options.from);
   if (!older) return report_revision(older.error());
   const auto resolved =
       resolve_path(*repository, *newer, options.path.empty() ? "/" : options.path);
@@ -170,6 +174,7 @@ Command diff_command() {
       .needs("B")
       .excludes("PATH");
   command.use_pager();
+  command.declare(kReadsHistory);
   command.examples = {"vxs diff HEAD~3", "vxs diff 10..20", "vxs diff yesterday /tool",
                       "vxs diff --starts web1 mail1"};
   return command;

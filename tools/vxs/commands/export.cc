@@ -4,7 +4,6 @@
 #include <cstring>
 #include <string>
 
-#include "daemon/client/query/queries.hh"
 #include "protocol/ring_page.hh"
 #include "store/base/error_text.hh"
 #include "store/base/plural.hh"
@@ -92,12 +91,14 @@ int run(Context& context, const ExportOptions& options) {
         invalid(
             "cannot write a binary stream to a terminal: redirect standard output or name a file"));
   }
-  const auto location = resolve_location(context.common);
+  const auto location = options.journal_dir.empty()
+                            ? context.source.location(StateDirAccess::kAvoid)
+                            : context.source.configured_location();
   if (!location) return report(context, location.error());
   std::string directory = options.journal_dir;
   Seq daemon_seq = 0;
   if (directory.empty()) {
-    const auto daemon = client::query_daemon_status(location->socket);
+    const auto& daemon = context.source.daemon();
     directory = journal_directory(context.common, *location, daemon ? &*daemon : nullptr);
     if (const auto complete = check_journal_is_complete(daemon, directory); !complete) {
       return report(context, complete.error());
@@ -134,7 +135,7 @@ int run(Context& context, const ExportOptions& options) {
                                                   std::strerror(context.out.error()))));
     }
     Output stderr_output(context.common.colour, STDERR_FILENO);
-    Context stderr_context{context.common, stderr_output};
+    Context stderr_context{context.common, stderr_output, context.source};
     print(stderr_context, options, loaded->last_seq, *exported);
     return kExitOk;
   }
@@ -152,7 +153,8 @@ Command export_command() {
       "export",
       "Write the store to a Xenstore migration stream\n\n"
       "Reads nodes, domains, guest watches and quotas from the journal, and reports anything that "
-      "the stream cannot represent. The daemon may be running.");
+      "the stream cannot represent. The daemon may be running. The file contains every current "
+      "value, including passwords and other secrets that the history redacts.");
   ExportOptions& options = command.runs<ExportOptions>(run);
   command.add("FILE", &options.file, "File to replace atomically, or - for standard output")
       .required();
@@ -164,6 +166,7 @@ Command export_command() {
       .one_of({"1", "2"});
   command.add("--journal-dir", &options.journal_dir, "Read this journal (default: the daemon's)")
       .takes("DIR");
+  command.declare(kReadsHost);
   command.examples = {"vxs export --stream-version 1 state.dump",
                       "vxs export - | gzip > state.dump.gz"};
   return command;

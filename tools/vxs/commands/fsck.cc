@@ -4,10 +4,10 @@
 
 #include <chrono>
 #include <filesystem>
+#include <optional>
 #include <string>
 #include <thread>
 
-#include "daemon/client/query/queries.hh"
 #include "store/base/error_text.hh"
 #include "store/base/plural.hh"
 #include "store/history/reader/check.hh"
@@ -30,20 +30,24 @@ constexpr std::uint64_t kMaxPrinted = 100;
 
 class ProblemReporter {
  public:
-  explicit ProblemReporter(Context& context) : context_(context) {}
+  ProblemReporter(Context& context, const Location& location) : context_(context) {
+    // Only the daemon can repair a history, so the advice for a copy applies to the original.
+    if (!location.is_own_history) advice_subject_ = Subject::kHost;
+  }
 
   void add(std::string_view component, const reader::Finding& finding) {
     if (++problem_count_ > kMaxPrinted) return;
+    const std::string advice = with_source(context_.common, finding.advice, advice_subject_);
     if (context_.json()) {
-      context_.out.write(json_line("fsck_problem", {{"component", component},
-                                                    {"message", finding.message},
-                                                    {"advice", or_null(finding.advice)}}));
+      context_.out.write(json_line(
+          "fsck_problem",
+          {{"component", component}, {"message", finding.message}, {"advice", or_null(advice)}}));
     } else {
       context_.out.write(Colour::kRed, component);
       context_.out.write(": " + finding.message + "\n");
-      if (!finding.advice.empty()) {
+      if (!advice.empty()) {
         context_.out.write(Colour::kDim, fmt::format("    {}", kHintLabel));
-        context_.out.write(finding.advice + "\n");
+        context_.out.write(advice + "\n");
       }
     }
     context_.out.end_of_item();
@@ -74,14 +78,15 @@ class ProblemReporter {
 
  private:
   Context& context_;
+  std::optional<Subject> advice_subject_;
   std::uint64_t problem_count_ = 0;
 };
 
-Result<std::string> select_journal_dir(const CommonOptions& common, const Location& location,
+Result<std::string> select_journal_dir(const Context& context, const Location& location,
                                        const FsckOptions& options) {
   if (!options.journal_dir.empty()) return options.journal_dir;
-  const auto daemon = client::query_daemon_status(location.socket);
-  std::string directory = journal_directory(common, location, daemon ? &*daemon : nullptr);
+  const auto& daemon = context.source.daemon();
+  std::string directory = journal_directory(context.common, location, daemon ? &*daemon : nullptr);
   VXS_TRY(check_journal_is_complete(daemon, directory));
   return directory;
 }
@@ -130,17 +135,17 @@ Result<void> set_epochs_aside(const Location& location,
 }
 
 int run(Context& context, const FsckOptions& options) {
-  const auto location = resolve_location(context.common);
+  const auto location = context.source.location();
   if (!location) return report(context, location.error());
-  ProblemReporter reporter(context);
+  ProblemReporter reporter(context, *location);
   // A clone has no journal.
   bool has_journal = false;
   if (context.common.repository.empty() || !context.common.state_dir.empty() ||
       !options.journal_dir.empty()) {
-    const auto checked = select_journal_dir(context.common, *location, options)
-                             .and_then([&](const std::string& directory) {
-                               return check_journal(directory, *location, reporter);
-                             });
+    const auto checked =
+        select_journal_dir(context, *location, options).and_then([&](const std::string& directory) {
+          return check_journal(directory, *location, reporter);
+        });
     if (!checked) return report(context, checked.error());
     has_journal = *checked;
   }
@@ -170,8 +175,9 @@ int run(Context& context, const FsckOptions& options) {
   context.out.flush();
   if (const auto repaired = set_epochs_aside(*location, epochs); !repaired)
     return report(context, repaired.error());
-  reporter.print_note(fmt::format("history: set aside {} ({}); run 'vxs fsck' again to verify",
-                                  plural(epochs.size(), "epoch"), fmt::join(epochs, ", ")));
+  reporter.print_note(fmt::format("history: set aside {} ({}); run '{} fsck' again to verify",
+                                  plural(epochs.size(), "epoch"), fmt::join(epochs, ", "),
+                                  command_prefix(context.common, Subject::kHistory)));
   return exit_code;
 }
 
@@ -188,7 +194,8 @@ Command fsck_command() {
   command.add("--journal-dir", &options.journal_dir, "Check this journal (default: the daemon's)")
       .takes("DIR");
   command.add("--repair", &options.repair, "Make the daemon set the damaged epochs aside");
-  command.examples = {"vxs fsck", "vxs fsck --repository /backup/history.git"};
+  command.needs = [&options] { return options.repair ? kModifiesWithHistory : kReadsHistory; };
+  command.examples = {"vxs fsck", "vxs fsck -R /backup/history.git"};
   return command;
 }
 

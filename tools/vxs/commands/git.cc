@@ -25,7 +25,27 @@ constexpr const char* kGitAsOwner =
 
 struct GitOptions {
   std::vector<std::string> arguments;
+
+  /// `git clone` and `git fetch` append the path of the repository to upload-pack.
+  [[nodiscard]] bool names_repository() const {
+    return arguments.size() > 1 && arguments.front() == "upload-pack";
+  }
 };
+
+/// Any other Git command may change the objects or the refs.
+constexpr std::string_view kGitQueries =
+    "archive blame cat-file count-objects describe diff diff-tree fast-export for-each-ref fsck "
+    "grep log ls-tree merge-base name-rev rev-list rev-parse shortlog show show-branch show-ref";
+
+Needs git_needs(const GitOptions& options) {
+  if (options.names_repository()) return kReadsOperands;
+  const auto name = std::ranges::find_if(options.arguments, [](const std::string& word) {
+    return !word.starts_with('-') && word.find('=') == std::string::npos;
+  });
+  const bool is_query =
+      name == options.arguments.end() || std::ranges::count(split(kGitQueries, ' '), *name) != 0;
+  return is_query ? kReadsHistory : kModifiesWithHistory;
+}
 
 bool requests_git_colours(std::string_view argument) {
   return argument == "--color" || argument == "--color=always" || argument == "color.ui=always" ||
@@ -101,11 +121,9 @@ int run(Context& context, const GitOptions& options) {
   std::vector<std::string> arguments = options.arguments;
   if (arguments.empty()) return report(context, invalid("missing Git command"));
   CommonOptions common = context.common;
-  // `git clone` and `git fetch` append the path of the repository to this command.
-  if (arguments.size() > 1 && arguments.front() == "upload-pack") {
-    common.repository = std::exchange(arguments.back(), ".");
-  }
-  const auto repository = open_history({common, context.out});
+  if (options.names_repository()) common.repository = std::exchange(arguments.back(), ".");
+  Source source(common, kReadsHistory);
+  const auto repository = open_history({common, context.out, source});
   if (!repository) return report(context, repository.error());
   arguments.insert(arguments.begin(),
                    {"bash", "--norc", "-c", kGitAsOwner, "vxs", repository->path()});
@@ -122,9 +140,11 @@ Command git_command() {
                   "Run a Git command on the history\n\n"
                   "Git runs as the user that owns the repository, and ignores the repository's "
                   "configuration and hooks. Exits with the status of Git.");
-  command.forwarded_arguments = &command.runs<GitOptions>(run).arguments;
+  GitOptions& options = command.runs<GitOptions>(run);
+  command.forwarded_arguments = &options.arguments;
   command.supports_json = false;
   command.use_pager();
+  command.needs = [&options] { return git_needs(options); };
   command.examples = {"vxs git log --graph --oneline",
                       "GIT_DEFAULT_REF_FORMAT=files git clone -u 'vxs git upload-pack' "
                       "xen1:/var/lib/vxenstored/history.git"};

@@ -159,7 +159,7 @@ void print(Context& context, const std::string& directory,
 }
 
 int run(Context& context, const ImportOptions& options) {
-  const auto location = resolve_location(context.common);
+  const auto location = context.source.configured_location(StateDirAccess::kAllow);
   if (!location) return report(context, location.error());
   const std::string& directory =
       options.journal_dir.empty() ? location->journal_dir : options.journal_dir;
@@ -204,6 +204,7 @@ Command import_command() {
       .add("--journal-dir", &options.journal_dir,
            "Create the journal here (default: from the configuration)")
       .takes("DIR");
+  command.declare(kModifiesHost);
   command.examples = {"vxs import state.dump", "zcat state.dump.gz | vxs import -"};
   return command;
 }

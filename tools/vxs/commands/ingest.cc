@@ -181,14 +181,6 @@ Json ingest_json(const std::string& path, const ingest::IngestReport& result,
           {"warning_count", warnings.count()}};
 }
 
-/// Quotes `word` for a POSIX shell if that is necessary.
-std::string shell_word(const std::string& word) {
-  if (display_value(word) == word) return word;
-  std::string quoted = "'";
-  for (const char c : word) quoted += c == '\'' ? std::string("'\\''") : std::string(1, c);
-  return quoted + '\'';
-}
-
 void print_ingested(Output& out, const std::string& path, const ingest::IngestReport& result) {
   const ingest::ReplayCounts& counts = result.counts;
   const bool is_dump = result.source.kind == SourceKind::kDump;
@@ -214,8 +206,10 @@ void print_ingested(Output& out, const std::string& path, const ingest::IngestRe
     out.write("Note: " + caveat + ".\n");
   }
   out.write("\nNext:\n");
+  CommonOptions next;
+  next.repository = path;
   for (const char* command : {"why", "vms", is_dump ? "ls" : "log", "web"}) {
-    out.write(fmt::format("  vxs --repository {} {}\n", shell_word(path), command));
+    out.write(fmt::format("  {} {}\n", command_prefix(next, Subject::kHistory), command));
   }
 }
 
@@ -276,7 +270,7 @@ Command ingest_command() {
       "ingest",
       "Create a history from a xenstore-ls dump or another daemon's log\n\n"
       "Reads the output of xenstore-ls, an oxenstored access log or a C xenstored trace log, and "
-      "writes a new history for the other commands to query with --repository. Needs neither root "
+      "writes a new history for the other commands to query with -R. Needs neither root "
       "nor a daemon. To create a store from a migration stream, use 'vxs import' instead.");
   IngestArguments& arguments = command.runs<IngestArguments>(run);
   command
@@ -291,6 +285,7 @@ Command ingest_command() {
       .add("--root", &arguments.root,
            "Path that an indented dump lists (default: inferred from the dump)")
       .takes("PATH");
+  command.declare(kReadsOperands);
   command.examples = {"vxs ingest /var/log/xen/xenstored-access.log*",
                       "xenstore-ls -fp | vxs ingest - --output now.git"};
   return command;

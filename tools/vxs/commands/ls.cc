@@ -118,7 +118,7 @@ template <auto Print>
 int run_node_printer(Context& context, const NodeOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto found = find_past_node(*repository, options.path, options.revision);
+  const auto found = find_past_node(context, *repository, options.path, options.revision);
   if (!found) return report(context, found.error());
   NodePrinter printer(context, options, found->tree, found->stale);
   const auto result = (printer.*Print)(found->path, found->node);
@@ -139,6 +139,7 @@ Command ls_command() {
   command.add("-p,--permissions", &options.permissions, "Show permissions");
   command.add("--depth", &options.depth, "Descend at most COUNT levels (0: all)").takes("COUNT");
   command.use_pager();
+  command.declare(kReadsHistory);
   command.examples = {"vxs ls /tool", "vxs ls -f web1:device --at '10 minutes ago'"};
   return command;
 }
@@ -151,6 +152,7 @@ Command read_command() {
   command.add("PATH", &options.path, "Node to read").required();
   add_at_option(command, options.revision);
   command.add("--raw", &options.raw, "Print the value without escaping or a newline");
+  command.declare(kReadsHistory);
   command.examples = {"vxs read web1:memory/target", "vxs read /local/domain/1/name --at 83^"};
   return command;
 }

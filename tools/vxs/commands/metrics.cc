@@ -21,8 +21,7 @@ struct MetricsOptions {
 int run(Context& context, const MetricsOptions& options) {
   if (!options.listen.empty()) {
     // Fail at startup rather than at every scrape.
-    const auto location =
-        resolve_location(context.common, StateDirAccess::kAvoid, InvalidFiles::kSalvage);
+    const auto location = Source(context.common, InvalidFiles::kSalvage, {}).configured_location();
     if (!location) return report(context, location.error());
     if (const auto denied = client::connect_permission_error(location->socket)) {
       return report(context, *denied);
@@ -52,6 +51,7 @@ Command metrics_command() {
       .takes("ADDRESS")
       .normalised_by(web::with_loopback_host);
   command.supports_json = false;
+  command.declare(kReadsHost);
   command.examples = {"vxs metrics --listen 9817", "vxs metrics"};
   return command;
 }

@@ -50,8 +50,12 @@ void write_pinned_period(Output& out, const Location& location, const std::strin
 }
 
 int run(Context& context, const PinOptions& options) {
-  const auto location = resolve_location(context.common);
+  const auto location = context.source.location();
   if (!location) return report(context, location.error());
+  if (context.common.names_history()) {
+    if (const auto checked = check_daemon_writes_history(*location); !checked)
+      return report(context, checked.error());
+  }
   if (options.remove) return execute_in_daemon(context, *location, {"unpin", options.name});
   if (reader::parse_simple_revision(options.name)) {
     return report(context, invalid("invalid pin name '" + options.name +
@@ -88,7 +92,10 @@ int list_pins(Context& context) {
     pins.emplace_back(name.substr(store::kPinRefPrefix.size()), *std::move(commit));
     width = std::max(width, pins.back().first.size());
   }
-  if (pins.empty() && !context.json()) std::cerr << "no pins; create one with 'vxs pin add NAME'\n";
+  if (pins.empty() && !context.json()) {
+    std::cerr << with_source(context.common, "no pins; create one with 'vxs pin add NAME'\n",
+                             Subject::kHost);
+  }
   std::ranges::stable_sort(pins, std::ranges::greater{},
                            [](const auto& pin) { return pin.second.time_us; });
   for (const auto& [name, commit] : pins) {
@@ -117,6 +124,7 @@ Command pin_add_command() {
            "Name of the pin: a letter, followed by letters, digits, '-', '_' or '.'")
       .required();
   command.add("REV", &options.revision, "Revision to pin (default: HEAD)");
+  command.declare(kModifiesWithHistory);
   command.examples = {"vxs pin add before-upgrade", "vxs pin add outage 07:24"};
   return command;
 }
@@ -126,6 +134,7 @@ Command pin_list_command() {
   command.action = list_pins;
   command.alias = "ls";
   command.use_pager();
+  command.declare(kReadsHistory);
   command.examples = {"vxs pin list"};
   return command;
 }
@@ -135,6 +144,7 @@ Command pin_rm_command() {
   PinOptions& options = command.runs<PinOptions>(run);
   command.add("NAME", &options.name, "Pin to remove").required();
   options.remove = true;
+  command.declare(kModifiesWithHistory);
   command.examples = {"vxs pin rm before-upgrade"};
   return command;
 }
@@ -150,6 +160,7 @@ Command pin_command() {
   command.action = list_pins;
   command.subcommands = {pin_add_command(), pin_list_command(), pin_rm_command()};
   command.use_pager();
+  command.declare(kReadsHistory);
   command.examples = {"vxs pin add before-upgrade", "vxs diff before-upgrade HEAD",
                       "vxs pin rm before-upgrade"};
   return command;

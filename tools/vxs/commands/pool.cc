@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "daemon/client/pool_queries.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
 
@@ -17,12 +18,17 @@ struct PoolOptions {
   std::vector<std::string> arguments;  ///< passed to `vxenstored-replicate pool`
 };
 
+Needs pool_needs(const std::vector<std::string>& arguments) {
+  if (arguments.size() == 2 && (arguments[1] == "--help" || arguments[1] == "-h"))
+    return kReadsOperands;
+  const bool is_query = arguments.empty() || client::is_pool_query(arguments[0]);
+  return {.subject = Subject::kPool, .modifies = !is_query};
+}
+
 int run(Context& context, const PoolOptions& options) {
   constexpr const char* kProgram = "vxenstored-replicate";
-  std::vector<std::string> args{kProgram};
-  if (!context.common.config.empty()) {
-    args.insert(args.end(), {"--config", context.common.config});
-  }
+  std::vector<std::string> args = source_arguments(context.common, Subject::kPool);
+  args.insert(args.begin(), kProgram);
   args.emplace_back("pool");
   if (context.json()) args.emplace_back("--json");
   args.insert(args.end(), options.arguments.begin(), options.arguments.end());
@@ -34,6 +40,7 @@ int run(Context& context, const PoolOptions& options) {
   const char* const path = std::getenv("PATH");
   setenv("PATH", ((path == nullptr ? "/usr/bin:/bin" : path) + std::string(":/usr/sbin")).c_str(),
          1);
+  unsetenv(kRepositoryVariable);  // It would override the store that `pool open` selects.
   execvp(kProgram, argv.data());
   Error error = os_error("cannot execute", kProgram, errno).value();
   error.hint = std::string("vxs pool needs ") + kProgram +
@@ -71,6 +78,7 @@ Command pool_command() {
       "  renew                Renew the certificates\n"
       "  backup FILE          Save the pool's data and credentials to a file\n"
       "  restore FILE         Rebuild the pool from a backup\n";
+  command.needs = [&options] { return pool_needs(options.arguments); };
   command.examples = {"vxs pool", "vxs pool vms 'web*'", "vxs pool open host-a -- vxs log -n 3"};
   return command;
 }

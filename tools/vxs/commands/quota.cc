@@ -254,7 +254,7 @@ Result<DomId> find_domid(const Context& context, const std::string& text) {
 }  // namespace
 
 int run(Context& context, const QuotaOptions& options) {
-  const auto location = resolve_location(context.common);
+  const auto location = context.source.configured_location();
   if (!location) return report(context, location.error());
   std::optional<DomId> domid;
   if (!options.domain.empty()) {
@@ -296,6 +296,7 @@ Command quota_command() {
   QuotaOptions& options = command.runs<QuotaOptions>(run);
   command.add("VM", &options.domain, "Domain to show (default: all)");
   command.use_pager();
+  command.declare(kReadsHost);
   command.examples = {"vxs quota", "vxs quota web1"};
   return command;
 }

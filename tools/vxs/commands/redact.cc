@@ -13,7 +13,6 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/client/query/queries.hh"
 #include "daemon/config/config.hh"
 #include "protocol/path_glob.hh"
 #include "store/base/byte_size.hh"
@@ -42,7 +41,8 @@ constexpr const char* kCompletionMessage =
     "  live tree    the current values: overwrite or remove the nodes\n"
     "  journal      recent writes, until later ones replace them: {journal}\n"
     "  checkpoints  recent trees, until later ones replace them: {journal}, {state}\n"
-    "  other paths  copies of a value in nodes that do not match: 'vxs log --value' finds them\n"
+    "  other paths  copies of a value in nodes that do not match: '{vxs} log --value TEXT' finds "
+    "them\n"
     "  clones       and backups of the history: delete them, and clone again\n"
     "  archives     delete the branches that contain it, then run 'git gc --prune=now'\n"
     "  other files  trace files, exports, reports, poison requests and replicas in etcd\n";
@@ -219,7 +219,7 @@ int run(Context& context, const RedactOptions& options) {
     return report(context, invalid("cannot ask for confirmation without a terminal: use --dry-run "
                                    "for a preview, or --yes to delete history"));
   }
-  const auto location = resolve_location(context.common);
+  const auto location = context.source.location();
   if (!location) return report(context, location.error());
   // Without a path, apply the rules of the default configuration.
   std::vector<std::string> rules = config::Config().redaction_rules();
@@ -235,11 +235,12 @@ int run(Context& context, const RedactOptions& options) {
   const auto deleted = Redactor(context, *location, options, std::move(rules)).run();
   if (!deleted) return report(context, deleted.error());
   if (options.dry_run) return kExitOk;
-  const auto daemon = client::query_daemon_status(location->socket);
+  const auto& daemon = context.source.daemon();
   const std::string journal =
       journal_directory(context.common, *location, daemon ? &*daemon : nullptr);
   context.out.write(
       fmt::format(kCompletionMessage, fmt::arg("epochs", plural(*deleted, "epoch")),
+                  fmt::arg("vxs", command_prefix(context.common, Subject::kHistory)),
                   fmt::arg("subject", subject), fmt::arg("history", location->history_dir),
                   fmt::arg("journal", journal), fmt::arg("state", location->state_dir)));
   return kExitOk;
@@ -260,6 +261,7 @@ Command redact_command() {
   command.add("--yes", &options.yes, "Delete the affected epochs without asking")
       .excludes("--dry-run");
   command.supports_json = false;
+  command.needs = [&options] { return options.dry_run ? kReadsHistory : kModifiesWithHistory; };
   command.examples = {"vxs redact --dry-run", "vxs redact '/local/domain/*/data/licence'"};
   return command;
 }

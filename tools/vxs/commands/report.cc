@@ -107,7 +107,8 @@ class Report {
  public:
   Report(Context& context, const ReportOptions& options) : context_(context), options_(options) {}
 
-  void write() {
+  /// Describes this host, which need not be related to a history that --repository selects.
+  void write_host() {
     begin_section("host");
     Json json;
     for (const auto& [key, value] : host_details()) {
@@ -115,10 +116,17 @@ class Report {
       if (!context_.json()) context_.out.write(fmt::format("{:<8} {}\n", key + ':', value));
     }
     if (context_.json()) context_.out.write(json_line("report_host", host_json(json)));
+  }
+
+  void write() {
+    const bool describes_host = context_.common.repository.empty();
+    if (describes_host) write_host();
     begin_section("vxs status --all");
     (void)run(context_, StatusOptions{.all = true});
-    begin_section("vxs quota");
-    (void)run(context_, QuotaOptions{});
+    if (describes_host) {
+      begin_section("vxs quota");
+      (void)run(context_, QuotaOptions{});
+    }
     begin_section(options_.vm.empty() ? "vxs why" : "vxs why " + options_.vm);
     WhyOptions why;
     why.vm = options_.vm;
@@ -129,6 +137,7 @@ class Report {
     (void)run(context_, vms);
     begin_section(options_.values ? "vxs log -p" : "vxs log -p (most values hidden)");
     if (const auto result = write_log(); !result) (void)report(context_, result.error());
+    if (!describes_host) return;
     begin_section("daemon log");
     write_daemon_log();
   }
@@ -237,6 +246,7 @@ Command report_command() {
   command.add("--values", &options.values,
               "Print all values; credentials and known secrets stay masked");
   command.use_pager();
+  command.declare(kReadsHistory);
   command.examples = {"vxs report web1 > report.txt",
                       "vxs report --since 1h --values > report.txt"};
   return command;

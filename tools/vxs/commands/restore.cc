@@ -13,7 +13,6 @@
 #include <vector>
 
 #include "daemon/client/query/open_store.hh"
-#include "daemon/client/query/queries.hh"
 #include "daemon/config/config.hh"
 #include "protocol/path.hh"
 #include "store/base/numbers.hh"
@@ -496,7 +495,7 @@ Result<RestoreSource> read_source(const Context& context, const RestoreOptions& 
   const auto target = VXS_TRY(resolve_path(repository, head, options.path));
   const auto commit = VXS_TRY(find_revision(repository, options.revision));
   if (is_first_attempt) {
-    VXS_TRY(warn_if_squashed(repository, commit, options.revision));
+    VXS_TRY(warn_if_squashed(context.common, repository, commit, options.revision));
   }
   const auto old_commit = VXS_TRY(reader::read_commit_head(repository, commit));
   const auto tree = VXS_TRY(tree_at(repository, commit, target));
@@ -567,8 +566,7 @@ Result<std::optional<int>> try_restore(Context& context, const RestoreOptions& o
 
 /// Returns an error message if the history is not the one that the daemon writes (for example, a
 /// clone of another host's history), otherwise "".
-std::string foreign_history_error(const Location& location) {
-  const auto status = client::query_daemon_status(location.socket);
+std::string foreign_history_error(const Location& location, const Result<client::Status>& status) {
   const std::string daemon_repository(status ? status->history_repository.value_or("") : "");
   std::error_code error;
   if (daemon_repository.empty() ||
@@ -581,9 +579,12 @@ std::string foreign_history_error(const Location& location) {
 }
 
 int run(Context& context, const RestoreOptions& options) {
-  const auto location = resolve_location(context.common);
+  const auto location = context.source.location();
   if (!location) return report(context, location.error());
-  if (const std::string message = foreign_history_error(*location);
+  // Without a reply, the history cannot be checked, and the transaction would block.
+  if (const auto& daemon = context.source.daemon(); !daemon && daemon.error().code == ETIMEDOUT)
+    return report(context, daemon.error());
+  if (const std::string message = foreign_history_error(*location, context.source.daemon());
       !message.empty() && !options.force) {
     return report(context, rejected(message));
   }
@@ -605,7 +606,8 @@ int run(Context& context, const RestoreOptions& options) {
           io_error(fmt::format(
               "cannot restore {}: the transaction conflicted {} times and nothing was changed",
               options.path, kMaxAttempts)),
-          fmt::format("run 'vxs log --follow {}' to see the other writers", options.path)));
+          fmt::format("run 'vxs log --follow {}' to see the other writers",
+                      shell_word(options.path))));
 }
 
 }  // namespace
@@ -628,6 +630,7 @@ Command restore_command() {
       .excludes("--apply");
   command.add("--force", &options.force,
               "Restore refused nodes too, and accept another host's history");
+  command.needs = [&options] { return options.apply ? kModifiesWithHistory : kReadsHistory; };
   command.examples = {"vxs restore /tool/backup --at 5m",
                       "vxs restore /tool/backup --at 1234 --apply"};
   return command;

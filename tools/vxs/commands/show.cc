@@ -16,7 +16,7 @@ namespace vxs::tools {
 namespace {
 
 struct ShowOptions {
-  std::string revision = "HEAD";
+  std::string revision;
 };
 
 struct ShowTarget {
@@ -102,9 +102,10 @@ Command show_command() {
                   "transaction, also shows its start, its requests in order, its other attempts, "
                   "and the changes that made it fail or that it overwrote.");
   ShowOptions& options = command.runs<ShowOptions>(run);
-  command.add("REV", &options.revision, "Revision to show (default: HEAD)");
+  command.add("REV", &options.revision, "Revision to show").required();
   command.use_pager();
-  command.examples = {"vxs show", "vxs show 83", "vxs show HEAD~2"};
+  command.declare(kReadsHistory);
+  command.examples = {"vxs show HEAD", "vxs show 83", "vxs show HEAD~2"};
   return command;
 }
 

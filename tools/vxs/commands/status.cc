@@ -5,7 +5,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <filesystem>
 #include <optional>
 #include <string>
 #include <type_traits>
@@ -148,8 +147,10 @@ constexpr std::size_t kColumns = 79;
 std::vector<std::string> wrap_text(std::string_view prefix, std::string_view text) {
   std::vector<std::string> lines{std::string(prefix)};
   bool line_has_words = false;
+  const std::string masked = mask_command_spaces(std::string(text));
   while (!text.empty()) {
-    const std::size_t end = std::min(text.find(' '), text.size());
+    const auto rest = std::string_view(masked).substr(masked.size() - text.size());
+    const std::size_t end = std::min(rest.find(' '), text.size());
     const std::string_view word = text.substr(0, end);
     if (line_has_words && lines.back().size() + 1 + word.size() > kColumns) {
       lines.emplace_back("  ");
@@ -164,8 +165,9 @@ std::vector<std::string> wrap_text(std::string_view prefix, std::string_view tex
 
 /// Prints as many problems as fit into `rows` lines, but at least one. `complete` is false if some
 /// checks were skipped.
-void write_problems(Output& out, const std::vector<Problem>& problems, bool complete,
+void write_problems(const Context& context, const std::vector<Problem>& problems, bool complete,
                     std::size_t rows) {
+  Output& out = context.out;
   if (problems.empty() && complete) out.write(Colour::kGreen, "No problems found.\n");
   if (problems.empty() && !complete)
     out.write("No problems found, but some checks were skipped.\n");
@@ -175,8 +177,9 @@ void write_problems(Output& out, const std::vector<Problem>& problems, bool comp
     const auto advice = wrap_text("  ", printable(problem.advice));
     const std::size_t needed = message.size() + advice.size();
     if (i > 0 && needed + (i + 1 < problems.size() ? 1 : 0) > rows) {
-      out.write(fmt::format("! {} not shown; run 'vxs status --all'.\n",
-                            plural(problems.size() - i, "more problem")));
+      out.write(fmt::format("! {} not shown; run '{} status --all'.\n",
+                            plural(problems.size() - i, "more problem"),
+                            command_prefix(context.common, Subject::kHost)));
       break;
     }
     rows -= std::min(rows, needed);
@@ -192,7 +195,8 @@ void write_problems(Output& out, const std::vector<Problem>& problems, bool comp
 /// Prints one row for each component, truncated at the terminal's width.
 class SummaryWriter {
  public:
-  SummaryWriter(Output& out, const HealthSnapshot& health) : out_(out), health_(health) {}
+  SummaryWriter(const Context& context, const HealthSnapshot& health)
+      : out_(context.out), common_(context.common), health_(health) {}
 
   void write(const Result<HistoryFiles>& history) {
     if (health_.daemon) {
@@ -212,7 +216,7 @@ class SummaryWriter {
     if (health_.replicator) write_replicator(*health_.replicator);
     if (health_.pool) row("pool", health_.pool->summary());
     if (const auto& ha = health_.ha_store; ha && ha->replicator) write_replicator(*ha->replicator);
-    row("", "Run 'vxs status --all' for details.");
+    advise("Run 'vxs status --all' for details.");
   }
 
  private:
@@ -221,6 +225,11 @@ class SummaryWriter {
     line.write(Colour::kBold, fmt::format("{:<13}", name));
     line.write(Colour::kNone, text);
     out_.write("\n");
+  }
+
+  /// Prints a row with a command, which must not be truncated.
+  void advise(const std::string& text) {
+    out_.write(fmt::format("{:<13}{}\n", "", with_source(common_, text, Subject::kHost)));
   }
 
   [[nodiscard]] static std::string describe_history(const HistoryFiles& history) {
@@ -261,9 +270,9 @@ class SummaryWriter {
                     daemon.watches ? plural(*daemon.watches, "watch", "watches") : "? watches",
                     count(daemon.open_transactions, "open transaction")));
     if (daemon.oldest_transaction_ms) {
-      row("", fmt::format(
-                  "oldest transaction open for {}; see 'vxs top transactions'",
-                  format_elapsed(static_cast<std::int64_t>(*daemon.oldest_transaction_ms * 1000))));
+      advise(fmt::format(
+          "oldest transaction open for {}; see 'vxs top transactions'",
+          format_elapsed(static_cast<std::int64_t>(*daemon.oldest_transaction_ms * 1000))));
     }
     row("since start",
         fmt::format("{}, {}, {}, {}", count(daemon.requests, "request"),
@@ -303,31 +312,27 @@ class SummaryWriter {
   }
 
   Output& out_;
+  const CommonOptions& common_;
   const HealthSnapshot& health_;
 };
 
 /// Returns the problems of the selected store and of this host's HA store, most severe first.
-std::vector<Problem> find_all_problems(const HealthSnapshot& health) {
+std::vector<Problem> find_all_problems(CommonOptions common, const HealthSnapshot& health) {
   std::vector<Problem> problems = find_problems(health);
+  for (Problem& problem : problems) problem.advice = with_source(common, problem.advice);
   if (!health.ha_store) return problems;
+  common.state_dir = kHaStateDir;  // This also selects the HA store's socket.
   for (Problem& problem : find_problems(*health.ha_store)) {
     if (!problem.kind.name.starts_with("ha-")) problem.message.insert(0, "HA store: ");
+    problem.advice = with_source(common, problem.advice);
     problems.push_back(std::move(problem));
   }
   std::ranges::stable_sort(problems, {}, [](const Problem& each) { return each.kind.severity; });
   return problems;
 }
 
-/// Whether --repository selected a history to which this host's problems do not apply.
-bool is_copy_of_history(const HealthSnapshot& health) {
-  const std::string own(health.daemon ? health.daemon->history_repository.value_or("") : "");
-  std::error_code ignored;
-  return !health.location.is_own_history &&
-         !std::filesystem::equivalent(own, health.location.history_dir, ignored);
-}
-
-Result<void> write_copy_summary(Context& context, const HistoryFiles& history) {
-  const auto repository = VXS_TRY(open_history(context));
+Result<void> write_history_summary(Context& context, const reader::Repository& repository,
+                                   const HistoryFiles& history, bool is_live) {
   const auto oldest = VXS_TRY(reader::oldest_commit(repository));
   const auto source = VXS_TRY(reader::history_source(repository));
   const auto describe = [&](Seq seq, std::int64_t time_us) {
@@ -338,13 +343,48 @@ Result<void> write_copy_summary(Context& context, const HistoryFiles& history) {
     context.out.write(Colour::kBold, fmt::format("{:<13}", name));
     context.out.write(text + '\n');
   };
+  const char* const kind = is_live ? "being recorded" : "a copy";
   row("history",
-      fmt::format("{} in {}", source.is_ingested() ? "ingested" : "a copy", history.repository));
+      fmt::format("{} in {}", source.is_ingested() ? "ingested" : kind, history.repository));
   row("first change", describe(oldest.seq, oldest.time_us) +
                           (oldest.is_boundary ? "; older history has expired" : ""));
   row("last change", describe(history.seq, history.time_us));
   row("size", format_size(history.size_bytes));
-  row("", "Omit --repository for the status of this host.");
+  row("", fmt::format("Run '{} status' for the status of this host.",
+                      command_prefix(context.common, Subject::kHost)));
+  return {};
+}
+
+/// Returns the object of `status --json` without any findings.
+Json empty_status_json(const CommonOptions& common) {
+  Json json{{"vxs_version", std::string(vxs::version())},
+            {"command_prefix", command_prefix(common, Subject::kHistory)},
+            {"problems", Json::array()}};
+  for (const char* field :
+       {"daemon", "daemon_error", "journal", "history", "history_error", "replication", "ha_store"})
+    json[field] = Json();
+  return json;
+}
+
+/// Describes only the history that --repository selects. This host's problems do not apply to it.
+Result<void> print_repository_status(Context& context, const StatusOptions& options) {
+  bool is_live = false;
+  const auto repository = VXS_TRY(open_history(context, &is_live));
+  HealthSnapshot health;
+  health.location = VXS_TRY(context.source.location());
+  inspect_history_files(health);
+  const HistoryFiles history = VXS_TRY(inspect_history(health));
+  if (!context.json() && !options.all)
+    return write_history_summary(context, repository, history, is_live);
+  Json json = empty_status_json(context.common);
+  json["daemon_error"] = "not queried, because a repository is selected";
+  json["journal"] = journal_files_json(health);
+  json["history"] = history_files_json(history, health.history_reach);
+  if (context.json()) {
+    context.out.write(json_line("status", json));
+  } else {
+    write_section(context.out, "history", json["history"]);
+  }
   return {};
 }
 
@@ -364,25 +404,19 @@ Json problems_json(const std::vector<Problem>& problems) {
 }  // namespace
 
 int run(Context& context, const StatusOptions& options) {
-  if (options.history) {
-    const auto printed = print_history_status(context);
+  if (options.history || !context.common.repository.empty()) {
+    const auto printed =
+        options.history ? print_history_status(context) : print_repository_status(context, options);
     return printed ? kExitOk : report(context, printed.error());
   }
   const auto health = take_health_snapshot(context.common);
   if (!health) return report(context, health.error());
   const auto& daemon = health->daemon;
   const auto history = inspect_history(*health).map_error(with_permission_hint);
-  if (!context.common.repository.empty() && is_copy_of_history(*health) && !context.json() &&
-      !options.all) {
-    const auto written = history.and_then(
-        [&](const HistoryFiles& files) { return write_copy_summary(context, files); });
-    return written ? kExitOk : report(context, written.error());
-  }
-  const auto problems = find_all_problems(*health);
+  const auto problems = find_all_problems(context.common, *health);
   const auto ha_member = health->ha_store ? health->ha_store->replicator : std::nullopt;
   const auto& replicator = health->replicator;
-  Json json;
-  json["vxs_version"] = std::string(vxs::version());
+  Json json = empty_status_json(context.common);
   json["problems"] = problems_json(problems);
   json["daemon"] = daemon ? status_json(*daemon) : Json();
   json["daemon_error"] = daemon ? Json() : Json(daemon.error().text());
@@ -394,15 +428,15 @@ int run(Context& context, const StatusOptions& options) {
   if (context.json()) {
     context.out.write(json_line("status", json));
   } else if (options.all) {
-    write_problems(context.out, problems, health->permission_errors.empty(), ~std::size_t{0});
+    write_problems(context, problems, health->permission_errors.empty(), ~std::size_t{0});
     write_section(context.out, "daemon", json["daemon"], json["daemon_error"]);
     write_section(context.out, "journal", json["journal"]);
     write_section(context.out, "history", json["history"], json["history_error"]);
     write_section(context.out, "replication", json["replication"]);
     write_section(context.out, "HA store", json["ha_store"]);
   } else {
-    write_problems(context.out, problems, health->permission_errors.empty(), kMaxProblemRows);
-    SummaryWriter(context.out, *health).write(history);
+    write_problems(context, problems, health->permission_errors.empty(), kMaxProblemRows);
+    SummaryWriter(context, *health).write(history);
   }
   context.out.flush();
   for (const Error& denied : health->permission_errors) print_error(denied);
@@ -424,6 +458,7 @@ Command status_command() {
            "Show the history's reach, size, growth, limits, holes and pinned periods")
       .excludes("--all");
   command.uses_pager = [&options] { return options.all; };
+  command.declare(kReadsHistory);
   command.examples = {"vxs status", "vxs status --history", "vxs status --all --json"};
   return command;
 }

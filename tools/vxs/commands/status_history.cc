@@ -83,7 +83,7 @@ void write_retention_text(Output& out, const HistoryReach& reach, const Location
 }  // namespace
 
 Result<void> print_history_status(Context& context) {
-  const auto location = VXS_TRY(resolve_location(context.common));
+  const auto location = VXS_TRY(context.source.location());
   VXS_TRY(open_history(context));  // Waits for recent changes.
   const auto reach = VXS_TRY(HistoryReach::measure(location));
   if (context.json()) {

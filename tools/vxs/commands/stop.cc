@@ -59,12 +59,10 @@ Result<void> wait_until_socket_is_closed(const std::string& socket) {
 }
 
 Result<void> stop_service(Context& context) {
-  if (!context.common.repository.empty())
-    return invalid("cannot select a daemon with --repository");
-  const Location location = VXS_TRY(resolve_location(context.common, StateDirAccess::kAvoid));
+  const Location location = VXS_TRY(context.source.configured_location());
   const pid_t pid = VXS_TRY(find_main_process(location.socket));
   if (!context.common.state_dir.empty()) {
-    const client::Status daemon = VXS_TRY(client::query_daemon_status(location.socket));
+    const client::Status daemon = VXS_TRY(context.source.daemon());
     if (daemon.state_dir != location.state_dir) {
       return invalid(fmt::format("invalid state directory '{}': the daemon on {} uses {}",
                                  location.state_dir, location.socket,
@@ -77,8 +75,9 @@ Result<void> stop_service(Context& context) {
   pollfd exited{exit_fd.get(), POLLIN, 0};
   while (::poll(&exited, 1, -1) < 0 && errno == EINTR) continue;
   VXS_TRY(wait_until_socket_is_closed(location.socket));
-  context.out.write(fmt::format("vxenstored has stopped.\n{}{} Then run 'vxs status'.\n",
-                                kHintLabel, find_restart_advice(location.socket).start_daemon));
+  context.out.write(fmt::format("vxenstored has stopped.\n{}{} Then run '{} status'.\n", kHintLabel,
+                                find_restart_advice(location.socket).start_daemon,
+                                command_prefix(context.common, Subject::kHost)));
   return {};
 }
 
@@ -97,6 +96,7 @@ Command stop_command() {
     return kExitOk;
   };
   command.supports_json = false;
+  command.declare(kModifiesHost);
   command.examples = {"vxs stop"};
   return command;
 }

@@ -33,6 +33,7 @@ struct TopOptions {
   std::optional<std::uint64_t> limit, intervals;
 
   [[nodiscard]] std::uint64_t rows() const { return limit.value_or(kDefaultTopRows); }
+  [[nodiscard]] bool is_daemon_view() const { return view == "requests" || view == "transactions"; }
   /// Whether a filter is given that the running daemon cannot apply. --since includes the present.
   [[nodiscard]] bool needs_history() const {
     return !selection.operands.empty() || !selection.until.empty() || !selection.vm.empty() ||
@@ -56,6 +57,11 @@ Result<TopOptions> normalise_top_options(TopOptions options) {
   return options;
 }
 
+Needs top_needs(const TopOptions& raw_options) {
+  const auto options = normalise_top_options(raw_options);
+  return options && options->is_daemon_view() ? kReadsHost : kReadsHistory;
+}
+
 Result<void> print_daemon_view(Context& context, const TopOptions& options) {
   if (options.needs_history() || !options.selection.since.empty()) {
     return invalid(fmt::format(
@@ -69,6 +75,7 @@ Result<void> print_daemon_view(Context& context, const TopOptions& options) {
 
 /// Prints the first table of the overview, if a daemon provides it.
 void print_overview_requests(Context& context, const TopOptions& options) {
+  if (!context.common.repository.empty()) return;
   const auto printed =
       print_top_requests(context, AuthorFilter(options.selection.by), options.rows());
   if (printed && !context.json()) context.out.write("\n");
@@ -78,7 +85,7 @@ void print_overview_requests(Context& context, const TopOptions& options) {
 
 Result<void> print_top_view(Context& context, const TopOptions& options) {
   const std::string& view = options.view;
-  if (view == "requests" || view == "transactions") return print_daemon_view(context, options);
+  if (options.is_daemon_view()) return print_daemon_view(context, options);
   const auto repository = open_history(context);
   const auto selection = repository.and_then([&](const reader::Repository& opened) {
     return Selection::create(opened, options.selection);
@@ -143,6 +150,7 @@ Command top_command() {
       "  requests      Current request rates, including reads (needs the daemon)\n"
       "  transactions  Transactions that are open now (needs the daemon)\n";
   command.use_pager();
+  command.needs = [&options] { return top_needs(options); };
   command.examples = {"vxs top", "vxs top paths --by xl -n 5", "vxs top conflicts web1",
                       "vxs top time --since 1h --intervals 60"};
   return command;

@@ -72,9 +72,7 @@ void write_activity_table(Output& out, const std::vector<client::ClientActivity>
 }  // namespace
 
 Result<void> print_top_requests(Context& context, const AuthorFilter& author, std::uint64_t limit) {
-  if (!context.common.repository.empty())
-    return invalid("cannot show requests with --repository: only the running daemon counts them");
-  const auto location = VXS_TRY(resolve_location(context.common));
+  const auto location = VXS_TRY(context.source.configured_location());
   auto clients = VXS_TRY(client::query_client_activity(location.socket));
   if (!author.selects_all()) {
     auto all = std::exchange(clients, {});

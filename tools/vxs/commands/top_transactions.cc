@@ -80,10 +80,7 @@ void write_open_transactions(Output& out, const std::vector<OpenTransactionRow>&
 
 Result<void> print_top_transactions(Context& context, const AuthorFilter& author,
                                     std::uint64_t limit) {
-  if (!context.common.repository.empty())
-    return invalid(
-        "cannot show open transactions with --repository: only the running daemon has them");
-  const auto location = VXS_TRY(resolve_location(context.common));
+  const auto location = VXS_TRY(context.source.configured_location());
   auto all = VXS_TRY(client::query_open_transactions(location.socket));
   std::ranges::stable_sort(all, {}, &client::OpenTransaction::started_us);
   const auto store = client::open_store(location.socket);

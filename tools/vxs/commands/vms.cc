@@ -320,6 +320,7 @@ Command vms_command() {
       .excludes("--since")
       .excludes("--orphans");
   command.use_pager();
+  command.declare(kReadsHistory);
   command.examples = {"vxs vms --since today", "vxs vms web1", "vxs vms --orphans"};
   return command;
 }

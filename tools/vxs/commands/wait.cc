@@ -198,7 +198,7 @@ int run(Context& context, const WaitOptions& options) {
     return report(context, invalid("invalid timeout '" + options.timeout +
                                    "': expected a duration such as 10s or 2m30s"));
   }
-  const auto location = resolve_location(context.common);
+  const auto location = context.source.configured_location();
   if (!location) return report(context, location.error());
   // Wait in a separate thread, because libxenstore has no timeout and blocks if the daemon hangs.
   const auto observation = std::make_shared<Observation>();
@@ -237,6 +237,7 @@ Command wait_command() {
       .add("--timeout", &options.timeout,
            "Fail after this long, such as 10s or 2m30s (default: no timeout)")
       .takes("DURATION");
+  command.declare(kReadsHost);
   command.examples = {"vxs wait 'web1:device/vif/0/state = 4' --timeout 10s",
                       "vxs wait '!/local/domain/7'"};
   return command;

@@ -79,7 +79,7 @@ Json watcher_json(const client::Watcher& watcher, const std::string& name) {
 }
 
 int list_live_watches(Context& context, const WatchesOptions& options) {
-  const auto location = resolve_location(context.common);
+  const auto location = context.source.configured_location();
   if (!location) return report(context, location.error());
   const auto target = parse_live_path(options.path);
   if (!target) return report(context, target.error());
@@ -311,6 +311,7 @@ Command watches_command() {
   add_at_option(command, options.revision);
   command.add("-a,--all", &options.all, "Include watches that have ended").excludes("--at");
   command.use_pager();
+  command.declare(kReadsHistory);
   command.examples = {"vxs watches web1:device/vif/0/state", "vxs watches --by xl",
                       "vxs watches --all web1:device", "vxs watches @releaseDomain --at 83"};
   return command;

@@ -51,11 +51,9 @@ Result<std::string> displayed_hostname(const Context& context) {
 /// Returns the start of the command line for the vxs subprocesses that serve API requests. They
 /// inherit the global options of this process.
 std::vector<std::string> subprocess_args(const CommonOptions& common) {
-  std::vector<std::string> args{"vxs", "--json", "--color=never"};
-  if (!common.state_dir.empty()) args.push_back("--state-dir=" + common.state_dir);
-  if (!common.config.empty()) args.push_back("--config=" + common.config);
-  if (!common.repository.empty()) args.push_back("--repository=" + common.repository);
-  if (common.trust_index) args.emplace_back("--trust-index");
+  // The page shows the commands that they suggest, which the user may paste into any shell.
+  auto args = source_arguments(with_absolute_paths(common), Subject::kHistory);
+  args.insert(args.begin(), {"vxs", "--json", "--color=never"});
   return args;
 }
 
@@ -90,12 +88,14 @@ void print_instructions(Context& context, const web::Listener& listener, const s
 }
 
 int run(Context& context, const WebOptions& options) {
-  const auto location = resolve_location(context.common);
+  const auto location = context.source.location();
   if (!location) return report(context, location.error());
   // Fail before printing the URL if the history is unreadable, because the web UI could only show
   // that error.
   const auto host = displayed_hostname(context);
   if (!host) return report(context, host.error());
+  // A query that is still connecting to a hung daemon has changed this variable (open_store.cc).
+  ::setenv("XENSTORED_PATH", location->socket.c_str(), 1);
   const std::string listen_address =
       options.listen.empty() ? default_listen_address(context.common, *location) : options.listen;
   auto listener = web::listen_on(listen_address);
@@ -127,7 +127,8 @@ Command web_command() {
            "(default: web.socket in /run/vxenstored; with --repository, any free port)")
       .takes("PORT|SOCKET")
       .normalised_by(web::with_loopback_host);
-  command.examples = {"vxs web", "vxs web --listen 8080", "vxs --repository saved.git web"};
+  command.declare(kReadsHistory);
+  command.examples = {"vxs web", "vxs web --listen 8080", "vxs -R saved.git web"};
   return command;
 }
 

@@ -108,8 +108,11 @@ Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
 class HostOverview {
  public:
   HostOverview(Context& context, const reader::Repository& repository,
-               const Investigator& investigator)
-      : context_(context), repository_(repository), investigator_(investigator) {}
+               const Investigator& investigator, std::string at)
+      : context_(context),
+        repository_(repository),
+        investigator_(investigator),
+        at_(std::move(at)) {}
 
   Result<Verdict> run(const std::string& since_text) {
     const auto since = VXS_TRY(parse_since(repository_, since_text));
@@ -214,23 +217,36 @@ class HostOverview {
     const auto orphans = VXS_TRY(find_orphans({repository_, investigator_.head().tree}));
     if (!problems_.empty() || !orphans.empty()) out.write("\n");
     if (!problems_.empty()) {
-      write_wrapped(
-          out, Colour::kBold,
-          fmt::format("Next: Run 'vxs why dom{}' to see the evidence for the first of these.",
-                      problems_.front().diagnosis.vm.domid));
+      write_wrapped(out, Colour::kBold,
+                    fmt::format("Next: Run '{}' to see the evidence for the first of these.",
+                                suggest("why " + vm_operand(problems_.front()))));
     }
     if (!orphans.empty()) {
-      write_wrapped(
-          out, Colour::kYellow,
-          fmt::format("Note: destroyed VMs left {} behind; 'vxs vms --orphans' lists them.",
-                      plural(orphans.size(), "subtree")));
+      write_wrapped(out, Colour::kYellow,
+                    fmt::format("Note: destroyed VMs left {} behind; '{}' lists them.",
+                                plural(orphans.size(), "subtree"), suggest("vms --orphans")));
     }
     return {};
+  }
+
+  /// Returns a command line that examines the same history at the same revision.
+  [[nodiscard]] std::string suggest(const std::string& command) const {
+    return fmt::format("{} {}{}", command_prefix(context_.common, Subject::kHistory), command,
+                       at_.empty() ? "" : " --at " + shell_word(at_));
+  }
+
+  /// Returns "dom7", or the form "dom7@161" if a later VM has reused the domid.
+  [[nodiscard]] std::string vm_operand(const Instance& instance) const {
+    std::string domain = fmt::format("dom{}", instance.diagnosis.vm.domid);
+    const auto latest = investigator_.find(domain);
+    if (latest && latest->first_seq == instance.first_seq) return domain;
+    return fmt::format("{}@{}", domain, instance.first_seq);
   }
 
   Context& context_;
   const reader::Repository& repository_;
   const Investigator& investigator_;
+  std::string at_;  ///< The value of --at.
   std::vector<Instance> problems_;
   std::set<Seq> loop_members_;  ///< The shutdowns that belong to a listed loop.
   std::size_t vm_count_ = 0;
@@ -244,9 +260,10 @@ int run(Context& context, const WhyOptions& options) {
   if (!repository) return report(context, repository.error());
   const auto investigator = Investigator::open(context.common, *repository, is_current, options.at);
   if (!investigator) return report(context, investigator.error());
-  const auto verdict = options.vm.empty()
-                           ? HostOverview(context, *repository, *investigator).run(options.since)
-                           : explain_vm(context, *investigator, options);
+  const auto verdict =
+      options.vm.empty()
+          ? HostOverview(context, *repository, *investigator, options.at).run(options.since)
+          : explain_vm(context, *investigator, options);
   if (verdict) return exit_code_of(*verdict);
   // A script must be able to tell a VM that failed from one that cannot be found.
   const int exit_code = report(context, verdict.error());
@@ -275,6 +292,7 @@ Command why_command() {
       .takes("REV")
       .excludes("VM");
   command.use_pager();
+  command.declare(kReadsHistory);
   command.examples = {"vxs why", "vxs why web1", "vxs why web1 vif0", "vxs why web1 --at 07:24"};
   return command;
 }

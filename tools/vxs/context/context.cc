@@ -13,7 +13,6 @@
 #include "store/xen/paths.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/ha_member.hh"
-#include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
@@ -70,7 +69,7 @@ Result<reader::Repository> open_repository(const std::string& path,
 }
 
 Result<reader::Repository> open_history(const Context& context, bool* is_current) {
-  const auto location = VXS_TRY(resolve_location(context.common));
+  const auto location = VXS_TRY(context.source.location());
   const auto member =
       context.common.repository.empty() ? read_ha_member(location.socket) : std::nullopt;
   bool is_copy = false, is_synced = false;
@@ -80,7 +79,7 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
         "({}){}",
         describe_ha_member(*member),
         member->has_leader() ? "; run this command on " + member->leader.value_or("") : ""));
-  } else if (const auto result = sync_history(location.history_dir); !result) {
+  } else if (const auto result = context.source.sync(location); !result) {
     print_warning("recent changes may be missing", result.error());
   } else {
     is_synced = *result;
@@ -112,16 +111,17 @@ Result<store::ObjectId> find_revision(const reader::Repository& repository,
   return reader::resolve_revision(repository, parsed);
 }
 
-Result<void> warn_if_squashed(const reader::Repository& repository, const store::ObjectId& commit,
-                              std::string_view text) {
+Result<void> warn_if_squashed(const CommonOptions& common, const reader::Repository& repository,
+                              const store::ObjectId& commit, std::string_view text) {
   const auto revision = reader::parse_simple_revision(text);
   if (!revision || revision->kind != reader::Revision::Kind::kSeq) return {};
   const auto head = VXS_TRY(reader::read_commit_head(repository, commit));
   if (head.is_squashed && revision->seq < head.seq) {
-    print_error(
+    print_error(with_source(
+        common,
         fmt::format("note: #{} to #{} are squashed into one commit, so this is the tree at #{}; "
                     "run 'vxs show {}' to see the individual change",
-                    head.first_seq, head.seq, head.seq, revision->seq));
+                    head.first_seq, head.seq, head.seq, revision->seq)));
   }
   return {};
 }
@@ -211,7 +211,7 @@ void print_warning(const std::string& effect, const Error& cause) {
 
 int report(Context& context, const Error& error) {
   context.out.flush();
-  print_error(error);
+  print_error(with_source(context.common, error_lines(with_permission_hint(error))));
   switch (error.kind) {
     case Error::Kind::kNotFound:
     case Error::Kind::kRejected:

@@ -14,16 +14,18 @@
 #include "store/history/reader/tree_view.hh"
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/context/location.hh"
+#include "tools/vxs/context/suggested_command.hh"
 #include "tools/vxs/output/output.hh"
 
 namespace vxs::tools {
 
 namespace reader = store::reader;
 
-/// The global options and the output stream. Both must outlive the context.
+/// The global options, the output stream and the source. All must outlive the context.
 struct Context {
   const CommonOptions& common;
   Output& out;
+  Source& source;
   [[nodiscard]] bool json() const noexcept { return common.json; }
 };
 
@@ -44,7 +46,8 @@ struct Context {
 /// Prints a note on stderr if the revision `text`, which resolved to `commit`, is a sequence number
 /// inside a squashed commit. Such a record has no tree of its own, so the caller shows the tree of
 /// a later record.
-[[nodiscard]] Result<void> warn_if_squashed(const reader::Repository& repository,
+[[nodiscard]] Result<void> warn_if_squashed(const CommonOptions& common,
+                                            const reader::Repository& repository,
                                             const store::ObjectId& commit, std::string_view text);
 /// Prints a warning if `tree` may lack changes to `path` or its descendants, because a guest was
 /// over its history quota. Returns all stale paths of the tree.

@@ -63,10 +63,9 @@ Result<void> check_journal_is_complete(const Result<client::Status>& daemon,
                                        const std::string& directory) {
   if (!daemon || daemon->journal_dir != directory) return {};
   if (daemon->journal_overflow_bytes.value_or(0) == 0) return {};
-  return io_error(
-      "cannot read the journal in " + directory +
-      ": its filesystem is full, so the daemon holds a part of it in memory. hint: free "
-      "some space and try again");
+  return with_hint(io_error("cannot read the journal in " + directory +
+                            ": its filesystem is full, so the daemon holds a part of it in memory"),
+                   "free some space and try again");
 }
 
 }  // namespace vxs::tools

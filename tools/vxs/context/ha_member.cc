@@ -4,12 +4,15 @@
 
 #include <filesystem>
 
+#include "daemon/client/query/queries.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
 namespace {
 
 constexpr const char* kHaRunDirName = "vxenstored-ha";
+/// An HA store's daemon gets less time than the host's own, so that both fit into one scrape.
+constexpr std::chrono::milliseconds kHaReplyTimeout{2000};
 
 }  // namespace
 
@@ -32,6 +35,14 @@ std::optional<client::ReplicatorStatus> read_ha_member(const std::string& socket
   status->error =
       denied ? with_permission_hint(*denied).text() : "vxenstored-replicate is not running";
   return status;
+}
+
+Result<client::Status> query_local_daemon(const std::string& socket,
+                                          std::chrono::milliseconds timeout) {
+  const auto member = read_ha_member(socket);
+  if (member && !member->is_serving())
+    return io_error("this host does not serve the HA store: " + describe_ha_member(*member));
+  return client::query_daemon_status(socket, member ? kHaReplyTimeout : timeout);
 }
 
 std::string describe_ha_member(const client::ReplicatorStatus& member) {

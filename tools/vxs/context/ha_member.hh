@@ -2,10 +2,12 @@
 // another host, or blocks while there is no leader, so consult the replicator's status first.
 #pragma once
 
+#include <chrono>
 #include <optional>
 #include <string>
 
 #include "daemon/client/status.hh"
+#include "store/base/result.hh"
 
 namespace vxs::tools {
 
@@ -21,6 +23,10 @@ inline constexpr const char* kHaStateDir = "/var/lib/vxenstored-ha";
 /// Returns the status of this host as a member of the HA store at `socket`, or nullopt if `socket`
 /// does not belong to an HA store. If the replicator is not running, `error` is set. Never blocks.
 [[nodiscard]] std::optional<client::ReplicatorStatus> read_ha_member(const std::string& socket);
+
+/// Like client::query_daemon_status(), but fails at once on a standby of an HA store.
+[[nodiscard]] Result<client::Status> query_local_daemon(const std::string& socket,
+                                                        std::chrono::milliseconds timeout);
 
 /// Returns a phrase such as "standby, leader host-a, term 3" or "standby, no leader for 12 s".
 [[nodiscard]] std::string describe_ha_member(const client::ReplicatorStatus& member);

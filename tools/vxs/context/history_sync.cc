@@ -10,7 +10,6 @@
 #include <chrono>
 #include <climits>
 #include <filesystem>
-#include <optional>
 #include <string_view>
 #include <thread>
 #include <utility>
@@ -25,20 +24,29 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-constexpr std::chrono::seconds kSyncTimeout{2};
+constexpr std::chrono::seconds kCreationTimeout{10};
 constexpr std::chrono::milliseconds kQueryInterval{10};
 /// Back off after a failed query, because each query to a hung daemon leaks a thread.
 constexpr std::chrono::seconds kRetryDelay{60};
 constexpr int kInotifyTimeoutMs = 10'000;
 constexpr int kPollIntervalMs = 200;
 
-bool is_same_directory(std::string_view path, const std::string& repository) {
-  std::error_code ignored;
-  return std::filesystem::equivalent(path, repository, ignored);
+bool awaits_first_commit(const std::string& repository, const client::Status& status) {
+  std::error_code error;
+  return status.history_seq.value_or(0) == 0 &&
+         !std::filesystem::exists(repository + "/refs/heads/main", error) && !error;
 }
 
-/// Returns the socket of the daemon that writes to `repository`, or "" if there is no such daemon
-/// or the repository is a copy.
+}  // namespace
+
+bool is_same_directory(const std::string& first, const std::string& second) {
+  namespace fs = std::filesystem;
+  std::error_code ignored;
+  if (fs::equivalent(first, second, ignored)) return true;
+  const fs::path absolute = fs::absolute(first, ignored);
+  return !absolute.empty() && absolute == fs::absolute(second, ignored);
+}
+
 std::string find_daemon_socket(const std::string& repository) {
   // The first line is the socket and the second is the repository. The file is not trusted.
   const std::string path = repository + "/vxenstored/socket";
@@ -47,33 +55,32 @@ std::string find_daemon_socket(const std::string& repository) {
   const ssize_t size = ::read(file.get(), text.data(), text.size());
   if (size < 0) return {};
   const auto lines = split_lines({text.data(), static_cast<std::size_t>(size)});
-  return lines.size() >= 2 && is_same_directory(lines[1], repository) ? std::string(lines[0]) : "";
+  return lines.size() >= 2 && is_same_directory(std::string(lines[1]), repository)
+             ? std::string(lines[0])
+             : "";
 }
 
-}  // namespace
-
-Result<bool> sync_history(const std::string& repository) {
-  const std::string socket = find_daemon_socket(repository);
-  if (socket.empty()) return false;
-  const auto deadline = Clock::now() + kSyncTimeout;
-  for (std::optional<Seq> target_seq;;) {
-    // A status query also makes the daemon publish its history.
-    const auto status = VXS_TRY(client::query_daemon_status(socket, kSyncTimeout));
+Result<bool> sync_history(const std::string& repository, const std::string& socket,
+                          client::Status status) {
+  const auto deadline =
+      Clock::now() + (awaits_first_commit(repository, status) ? kCreationTimeout : kSyncTimeout);
+  const Seq target_seq = status.durable_seq.value_or(0);
+  for (;;) {
     if (!is_same_directory(status.history_repository.value_or(""), repository)) return false;
-    if (!target_seq) target_seq = status.durable_seq.value_or(0);
     const Seq history_seq = status.history_seq.value_or(0);
-    if (history_seq >= *target_seq) return true;
+    if (history_seq >= target_seq && !awaits_first_commit(repository, status)) return true;
     const auto state = status.history_state.value_or(client::HistoryState::kUnknown);
     if (state != client::HistoryState::kOk) {
-      return io_error(
-          fmt::format("the history is {} at #{}, but the store is at #{}; see the daemon's log",
-                      to_text(state), history_seq, *target_seq));
+      return with_hint(io_error(fmt::format("the history is {} at #{}, but the store is at #{}",
+                                            to_text(state), history_seq, target_seq)),
+                       "see the daemon's log");
     }
     if (Clock::now() >= deadline) {
       return io_error(fmt::format("the history is still at #{}, but the store is at #{}",
-                                  history_seq, *target_seq));
+                                  history_seq, target_seq));
     }
     std::this_thread::sleep_for(kQueryInterval);
+    status = VXS_TRY(client::query_daemon_status(socket, kSyncTimeout));
   }
 }
 

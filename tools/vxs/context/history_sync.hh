@@ -4,20 +4,29 @@
 #include <chrono>
 #include <string>
 
+#include "daemon/client/status.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"
 
 namespace vxs::tools {
 
-/// Asks the daemon that writes to `repository` to publish its history now, and waits until the
-/// history contains every change that was acknowledged before the call. Without such a request, the
-/// daemon publishes every ten seconds.
+inline constexpr std::chrono::milliseconds kSyncTimeout{2000};
+
+/// Returns whether both paths name one directory, which need not exist yet.
+[[nodiscard]] bool is_same_directory(const std::string& first, const std::string& second);
+
+/// Returns the socket that the daemon records in `repository` and removes on a clean shutdown, or
+/// "" if there is no such record or the repository is a copy.
+[[nodiscard]] std::string find_daemon_socket(const std::string& repository);
+
+/// Waits until `repository` contains every change that the daemon at `socket` had acknowledged when
+/// it sent `status`. A status query makes the daemon publish at once, instead of every ten seconds.
 ///
-/// The daemon records its socket path in the repository and removes it on a clean shutdown. If
-/// there is no such record, or that daemon writes another repository, returns false immediately,
-/// and otherwise true. Waits up to two seconds for the history, and up to two seconds for each
-/// reply. On failure, returns a message that states which changes are missing, or why some may be.
-[[nodiscard]] Result<bool> sync_history(const std::string& repository);
+/// Returns false immediately if the daemon writes another repository, and otherwise true. Waits up
+/// to kSyncTimeout for each reply and for the history, or ten seconds for a history that is being
+/// created. On failure, the message states which changes are missing, or why some may be.
+[[nodiscard]] Result<bool> sync_history(const std::string& repository, const std::string& socket,
+                                        client::Status status);
 
 /// Waits for new commits in a history repository, using inotify to stay idle in between. Not
 /// thread-safe.

@@ -3,12 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <filesystem>
 #include <optional>
 #include <string_view>
 #include <utility>
 
+#include "daemon/client/query/queries.hh"
 #include "daemon/config/file.hh"
 #include "daemon/config/options.hh"
 #include "daemon/config/salvage.hh"
@@ -18,7 +18,9 @@
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/text.hh"
+#include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/ha_member.hh"
+#include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
@@ -35,11 +37,12 @@ Result<void> check_daemon_is_local(const std::string& socket) {
   const auto domid = consume_prefix(rest, "domid:") ? parse_integer<DomId>(rest) : std::nullopt;
   std::error_code ignored;
   if (!domid || std::filesystem::exists(socket, ignored)) return {};
-  return io_error(fmt::format(
-      "cannot access the daemon or its history: Xenstore runs in domain {0}. hint: if that domain "
-      "runs vxenstored, open its console with 'xl console {0}' and run vxs there. To read a "
-      "history in this domain, use --repository",
-      *domid));
+  return with_hint(
+      io_error(fmt::format("cannot access the daemon or its history: Xenstore runs in domain {}",
+                           *domid)),
+      fmt::format("if that domain runs vxenstored, open its console with 'xl console {}' and run "
+                  "vxs there. To read a history in this domain, use --repository",
+                  *domid));
 }
 
 bool has_etcd_endpoints(const config::ConfigFiles& files) {
@@ -50,10 +53,7 @@ bool has_etcd_endpoints(const config::ConfigFiles& files) {
          });
 }
 
-}  // namespace
-
-Result<Location> resolve_location(const CommonOptions& common, StateDirAccess access,
-                                  InvalidFiles invalid_files) {
+Result<config::Config> read_configuration(const CommonOptions& common, InvalidFiles invalid_files) {
   const auto environment = config::process_environment();
   const auto apply_overrides = [&](config::Config& config) {
     // The default socket and the default state directory of the HA store imply each other.
@@ -63,11 +63,6 @@ Result<Location> resolve_location(const CommonOptions& common, StateDirAccess ac
         environment.xenstored_path.value_or("").empty()) {
       config.socket_path = default_ha_socket("/run/xenstored/socket");
     }
-    if (access == StateDirAccess::kAvoid) return;
-    // Prefer a history in that directory, which may be a copy, to this host's history in memory.
-    const auto storage = std::exchange(config.history_storage, config::HistoryStorage::kDisk);
-    std::error_code ignored;
-    if (!std::filesystem::exists(config.history_dir(), ignored)) config.history_storage = storage;
   };
   std::optional<std::string> file;
   if (!common.config.empty()) file = common.config;
@@ -75,40 +70,122 @@ Result<Location> resolve_location(const CommonOptions& common, StateDirAccess ac
     return config::resolve(apply_overrides, files, environment);
   };
   auto config = config::read_selected_files(file, environment).and_then(resolve);
-  if (!config && invalid_files == InvalidFiles::kSalvage && config.error().code != EACCES) {
-    config = resolve(config::salvage_files(
-        config::selected_file(file, environment), config.error().message,
-        [&](const config::ConfigFiles& files) { return resolve(files).has_value(); }));
-  }
-  if (!config) {
-    return with_kind(is_permission_error(config.error()) ? Error::Kind::kIo : Error::Kind::kInvalid,
-                     config.error());
-  }
-  if (common.state_dir.empty() && common.config.empty() && common.repository.empty()) {
-    VXS_TRY(check_daemon_is_local(config->socket_path));
-  }
-  Location location;
-  location.state_dir = config->state_dir;
-  location.history_dir = common.repository.empty() ? config->history_dir() : common.repository;
-  location.history_max_age = config->history_max_age;
-  location.journal_dir = config->journal_dir;
-  location.runtime_dir = config->runtime_dir();
-  location.socket = config->socket_path;
-  location.store_domid = config->store_domid;
-  location.control_domid = config->control_domid;
-  location.is_in_pool = has_etcd_endpoints(config->files);
-  location.config_error = config::fault_of(config->files);
-  if (access == StateDirAccess::kAvoid) return location;
+  if (config) return config;
+  Error error = config.error();
+  const bool is_denied = is_permission_error(error);
+  error.kind = is_denied ? Error::Kind::kIo : Error::Kind::kInvalid;
+  // A query of a named repository does not depend on this host's files.
+  const bool are_needed = common.repository.empty() || file;
   std::error_code ignored;
-  location.is_own_history =
-      std::filesystem::equivalent(location.history_dir, config->history_dir(), ignored);
-  const DiskSpace space = make_posix_env()->space(location.history_dir);
-  location.history_max_bytes = config->history_max_bytes(space);
-  if (space.total != 0) {
-    location.history_spare_bytes =
-        static_cast<std::int64_t>(space.free - config->keep_free.bytes(space));
+  const bool is_mistyped =
+      invalid_files == InvalidFiles::kWarn && file && !std::filesystem::exists(*file, ignored);
+  if (invalid_files == InvalidFiles::kReject || (is_denied && are_needed) || is_mistyped)
+    return tl::unexpected(error);
+  config = resolve(config::salvage_files(
+      config::selected_file(file, environment), error.text(),
+      [&](const config::ConfigFiles& files) { return resolve(files).has_value(); }));
+  if (config && are_needed && invalid_files == InvalidFiles::kWarn)
+    print_warning("ignoring invalid configuration", error);
+  return config;
+}
+
+}  // namespace
+
+Source::Source(const CommonOptions& common, const Needs& needs)
+    : Source(common, needs.modifies ? InvalidFiles::kReject : InvalidFiles::kWarn,
+             needs.subject == Subject::kHistory && !needs.modifies ? kSyncTimeout
+                                                                   : client::kReplyTimeout) {}
+
+Result<void> Source::read_files() {
+  if (config_ && *config_ == nullptr) {
+    config_ = read_configuration(common_, invalid_files_).map([](config::Config config) {
+      return std::make_shared<const config::Config>(std::move(config));
+    });
   }
-  return location;
+  if (!config_) return tl::unexpected(config_.error());
+  return {};
+}
+
+const Result<client::Status>& Source::daemon() {
+  if (daemon_) return *daemon_;
+  return daemon_.emplace(read_files().and_then(
+      [this] { return query_local_daemon((*config_)->socket_path, timeout_); }));
+}
+
+Result<Location> Source::location(StateDirAccess access) {
+  return locate(access, !common_.names_history() && daemon() ? &*daemon() : nullptr);
+}
+
+Result<Location> Source::configured_location(StateDirAccess access) {
+  return locate(access, nullptr);
+}
+
+Result<Location> Source::locate(StateDirAccess access, const client::Status* running) {
+  VXS_TRY(read_files());
+  config::Config config = **config_;
+  if (!common_.names_source()) VXS_TRY(check_daemon_is_local(config.socket_path));
+  std::error_code ignored;
+  std::optional<std::string> reported_history;
+  if (running != nullptr) {
+    config.state_dir = running->state_dir.value_or(config.state_dir);
+    config.journal_dir = running->journal_dir.value_or(config.journal_dir);
+    reported_history = running->history_repository;
+  } else if (access == StateDirAccess::kAllow &&
+             (!common_.state_dir.empty() || is_default_ha_socket(config.socket_path))) {
+    // Prefer a history in that directory, which may be a copy, to this host's history in memory.
+    const auto storage = std::exchange(config.history_storage, config::HistoryStorage::kDisk);
+    if (!std::filesystem::exists(config.history_dir(), ignored)) config.history_storage = storage;
+  }
+  if (reported_history) {  // The default size limit depends on the storage.
+    config.history_storage = config::HistoryStorage::kDisk;
+    if (config.history_dir() != *reported_history)
+      config.history_storage = config::HistoryStorage::kMemory;
+  }
+  const std::string own_history = reported_history.value_or(config.history_dir());
+  Location found;
+  found.state_dir = config.state_dir;
+  found.history_dir = common_.repository.empty() ? own_history : common_.repository;
+  found.history_max_age = config.history_max_age;
+  found.journal_dir = config.journal_dir;
+  found.runtime_dir = config.runtime_dir();
+  found.socket = config.socket_path;
+  found.store_domid = config.store_domid;
+  found.control_domid = config.control_domid;
+  found.is_in_pool = has_etcd_endpoints(config.files);
+  found.config_error = config::fault_of(config.files);
+  if (access == StateDirAccess::kAvoid) return found;
+  found.is_own_history = is_same_directory(found.history_dir, own_history);
+  const DiskSpace space = make_posix_env()->space(found.history_dir);
+  found.history_max_bytes = config.history_max_bytes(space);
+  if (space.total != 0) {
+    found.history_spare_bytes =
+        static_cast<std::int64_t>(space.free - config.keep_free.bytes(space));
+  }
+  return found;
+}
+
+Result<bool> Source::sync(const Location& location) {
+  const std::string& repository = location.history_dir;
+  std::string socket = find_daemon_socket(repository);
+  const bool is_default = !common_.names_history();
+  // A daemon that has just started has not yet recorded its socket in the repository.
+  if (is_default || (socket.empty() && location.is_own_history)) {
+    const auto& status = daemon();
+    if (status && is_same_directory(status->history_repository.value_or(""), repository)) {
+      socket = location.socket;
+      // A later call needs a new status, which includes the changes made in the meantime.
+      if (!std::exchange(has_synced_, true)) return sync_history(repository, socket, *status);
+    } else if (is_default && status) {
+      return io_error("the running daemon is not recording a history");
+    } else if (is_default && client::is_unresponsive_error(status.error())) {
+      Error error = status.error();
+      if (socket.empty()) error.message += ", and may write another history than " + repository;
+      return tl::unexpected(error);
+    }
+  }
+  if (socket.empty()) return false;
+  auto status = VXS_TRY(client::query_daemon_status(socket, kSyncTimeout));
+  return sync_history(repository, socket, std::move(status));
 }
 
 }  // namespace vxs::tools

@@ -1,27 +1,23 @@
-// The global options of vxs, and the paths of the daemon that they select.
+// Chooses the source of a command's data: the user's option, then the running daemon, then the
+// configuration files.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 
+#include "daemon/client/status.hh"
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
-#include "tools/vxs/output/output.hh"
+#include "tools/vxs/context/source_options.hh"
+
+namespace vxs::config {
+struct Config;
+}
 
 namespace vxs::tools {
-
-/// An empty string means that the option was not given.
-struct CommonOptions {
-  std::string state_dir;   ///< --state-dir
-  std::string config;      ///< --config
-  std::string repository;  ///< --repository
-  ColourMode colour = ColourMode::kAuto;
-  bool trust_index = false;  ///< --trust-index
-  bool json = false;
-  bool no_pager = false;
-};
 
 /// The daemon's paths and the settings that vxs needs from its configuration.
 struct Location {
@@ -30,10 +26,10 @@ struct Location {
   std::chrono::seconds history_max_age{0};  ///< 0 means unlimited.
   /// The free space above keep-free on the history's filesystem, if it is known.
   std::optional<std::int64_t> history_spare_bytes{};
-  bool is_own_history = true;  ///< False if `history_dir` is not the configured repository.
+  bool is_own_history = true;  ///< False if `history_dir` is not the daemon's repository.
   DomId store_domid = 0, control_domid = 0;
   bool is_in_pool = false;                    ///< The configuration has etcd endpoints.
-  std::optional<std::string> config_error{};  ///< Set only with InvalidFiles::kSalvage.
+  std::optional<std::string> config_error{};  ///< The first error in the files.
 };
 enum class StateDirAccess : std::uint8_t {
   kAllow,
@@ -42,12 +38,46 @@ enum class StateDirAccess : std::uint8_t {
 };
 enum class InvalidFiles : std::uint8_t {
   kReject,
-  kSalvage,  ///< Use their valid settings, as the daemon does at boot.
+  kWarn,     ///< Use their valid settings, as the daemon does at boot, and print a warning.
+  kSalvage,  ///< The same without a warning, for a caller that reports `config_error` itself.
 };
-/// Resolves --state-dir, --config and --repository in the same way as the daemon. Errors: kInvalid
-/// (invalid configuration file), kIo (permission denied).
-[[nodiscard]] Result<Location> resolve_location(const CommonOptions& common,
-                                                StateDirAccess access = StateDirAccess::kAllow,
-                                                InvalidFiles invalid_files = InvalidFiles::kReject);
+
+/// Reads the files and queries the daemon on first use, and keeps the results. A server therefore
+/// creates one for each request. Not thread-safe.
+class Source {
+ public:
+  /// `common` must outlive this object. `timeout` limits the wait for the daemon's status.
+  Source(const CommonOptions& common, InvalidFiles invalid_files, std::chrono::milliseconds timeout)
+      : common_(common), invalid_files_(invalid_files), timeout_(timeout) {}
+  /// A command that modifies something rejects invalid files, which may name another socket.
+  Source(const CommonOptions& common, const Needs& needs);
+
+  /// Errors: kInvalid (invalid configuration), kIo (permission denied).
+  [[nodiscard]] Result<void> read_files();
+  [[nodiscard]] bool has_rejected_files() const { return !config_; }
+
+  /// Returns the paths that are in use. Also fails if the daemon runs in another domain.
+  [[nodiscard]] Result<Location> location(StateDirAccess access = StateDirAccess::kAllow);
+  /// Like location(), but does not query the daemon. Use it if only the socket is needed, or for
+  /// the paths of the daemon's next start.
+  [[nodiscard]] Result<Location> configured_location(
+      StateDirAccess access = StateDirAccess::kAvoid);
+  /// Returns the status of this host's daemon, which need not write the selected history.
+  [[nodiscard]] const Result<client::Status>& daemon();
+
+  /// Finds the daemon that writes the history at `location`, and calls sync_history(). Returns
+  /// false if there is no such daemon.
+  [[nodiscard]] Result<bool> sync(const Location& location);
+
+ private:
+  Result<Location> locate(StateDirAccess access, const client::Status* running);
+
+  const CommonOptions& common_;
+  InvalidFiles invalid_files_;
+  std::chrono::milliseconds timeout_;
+  Result<std::shared_ptr<const config::Config>> config_;  ///< Null until the files are read.
+  std::optional<Result<client::Status>> daemon_;
+  bool has_synced_ = false;
+};
 
 }  // namespace vxs::tools

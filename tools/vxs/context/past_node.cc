@@ -45,10 +45,11 @@ Result<std::optional<PastNode>> read_past_node(const reader::Repository& reposit
 
 }  // namespace
 
-Result<PastNode> find_past_node(const reader::Repository& repository, const std::string& path,
-                                const std::string& revision, IfDestroyed if_destroyed) {
+Result<PastNode> find_past_node(const Context& context, const reader::Repository& repository,
+                                const std::string& path, const std::string& revision,
+                                IfDestroyed if_destroyed) {
   const auto commit = VXS_TRY(find_revision(repository, revision.empty() ? "HEAD" : revision));
-  VXS_TRY(warn_if_squashed(repository, commit, revision));
+  VXS_TRY(warn_if_squashed(context.common, repository, commit, revision));
   const auto target = VXS_TRY(resolve_path(repository, commit, path));
   auto node = VXS_TRY(read_past_node(repository, commit, target));
   if (node) return *std::move(node);
@@ -64,9 +65,9 @@ Result<PastNode> find_past_node(const reader::Repository& repository, const std:
     auto last = VXS_TRY(read_past_node(repository, removal->first_parent, target));
     if (last) return *std::move(last);
   }
-  return not_found(
-      fmt::format("{}: it has been removed", message),
-      fmt::format("use '--at {}' for its last state, or run 'vxs log {}'", last_seq, path));
+  return not_found(fmt::format("{}: it has been removed", message),
+                   fmt::format("use '--at {}' for its last state, or run 'vxs log {}'", last_seq,
+                               shell_word(path)));
 }
 
 }  // namespace vxs::tools

@@ -24,7 +24,8 @@ enum class IfDestroyed : std::uint8_t { kFail, kUseLastState };
 /// Finds the PATH argument `path` at `revision`, or at HEAD if that is empty. Prints a note on
 /// stderr if the tree is stale or belongs to another revision. Errors: kNotFound, which names the
 /// last revision of a removed node; those of find_revision() and resolve_path().
-[[nodiscard]] Result<PastNode> find_past_node(const reader::Repository& repository,
+[[nodiscard]] Result<PastNode> find_past_node(const Context& context,
+                                              const reader::Repository& repository,
                                               const std::string& path, const std::string& revision,
                                               IfDestroyed if_destroyed = IfDestroyed::kFail);
 

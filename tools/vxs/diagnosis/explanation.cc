@@ -8,6 +8,7 @@
 
 #include "store/base/time_text.hh"
 #include "store/history/reader/vm.hh"
+#include "tools/vxs/context/suggested_command.hh"
 #include "tools/vxs/diagnosis/instance_format.hh"
 #include "tools/vxs/output/display.hh"
 
@@ -241,11 +242,14 @@ Colour colour_of(Verdict verdict) noexcept {
 void write_wrapped(Output& out, Colour colour, std::string_view paragraph, std::size_t indent) {
   const std::size_t width = std::min(out.width() == 0 ? kLineWidth : out.width(), kLineWidth);
   const std::string escaped = printable(escape_line_breaks(paragraph));
+  const std::string masked = mask_command_spaces(escaped);
   std::size_t margin = indent;
   for (std::string_view rest = escaped; !rest.empty(); margin = indent + 2) {
-    const std::size_t length = out.is_filtered() || width <= margin
-                                   ? rest.size()
-                                   : first_line_length(rest, width - margin);
+    const std::size_t length =
+        out.is_filtered() || width <= margin
+            ? rest.size()
+            : first_line_length(std::string_view(masked).substr(masked.size() - rest.size()),
+                                width - margin);
     out.write(std::string(margin, ' '));
     out.write(colour, rest.substr(0, length));
     out.write("\n");

@@ -13,6 +13,7 @@
 #include "store/xen/device.hh"
 #include "store/xen/paths.hh"
 #include "tools/vxs/context/context.hh"
+#include "tools/vxs/context/suggested_command.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 
 namespace vxs::tools {
@@ -30,6 +31,11 @@ constexpr std::uint64_t kMaxMedianCommits = 100'000;
 /// Distinguishes a VM from stray nodes that were written manually, or by a late script.
 bool is_real_vm(const Lifecycle& vm) {
   return vm.built_at || !vm.name.empty() || !vm.devices.empty();
+}
+
+void add_source_to_hints(const CommonOptions& common, Instance& instance) {
+  for (diagnosis::Finding& finding : instance.diagnosis.findings)
+    finding.hint = with_source(common, finding.hint);
 }
 
 }  // namespace
@@ -66,10 +72,11 @@ Result<Investigator> Investigator::open(const CommonOptions& common,
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   const std::int64_t now_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
   const auto at_end = [&] {
-    if (is_copy) return Investigator(repository, newest, newest.time_us);
-    if (is_current) return Investigator(repository, newest, std::max(newest.time_us, now_us));
+    if (is_copy) return Investigator(common, repository, newest, newest.time_us);
+    if (is_current)
+      return Investigator(common, repository, newest, std::max(newest.time_us, now_us));
     repository.report_end(newest.time_us);
-    return Investigator(repository, newest, newest.time_us);
+    return Investigator(common, repository, newest, newest.time_us);
   };
   if (revision.empty()) return at_end();
   const auto parsed = VXS_TRY(reader::parse_revision(repository, revision));
@@ -78,7 +85,8 @@ Result<Investigator> Investigator::open(const CommonOptions& common,
   const bool is_time = parsed.kind == reader::Revision::Kind::kTime;
   const bool is_unrecorded = is_time && parsed.from_us > newest.time_us && !is_current;
   if (parsed.kind == reader::Revision::Kind::kHead || (is_unrecorded && !is_copy)) return at_end();
-  return Investigator(repository, head, std::max(head.time_us, is_time ? parsed.from_us : 0));
+  return Investigator(common, repository, head,
+                      std::max(head.time_us, is_time ? parsed.from_us : 0));
 }
 
 Result<Instance> Investigator::find(const std::string& vm) const {
@@ -97,6 +105,7 @@ Result<Instance> Investigator::find(const std::string& vm) const {
             location.first_seq > seq && !(starts_in_snapshot && location.first_seq <= found.to_seq);
         if (is_later) return true;
         result = VXS_TRY(linker.diagnose(location));
+        if (result) add_source_to_hints(*common_, *result);
         return !result;
       }));
   if (result) return *std::move(result);
@@ -111,7 +120,8 @@ Result<void> Investigator::for_each(
   InstanceLinker linker(*repository_, head_.id, now_us_, detects_loops ? kLoop : kStubDomain);
   return find_instances(
       *repository_, head_, query, [&](const InstanceLocation& location) -> Result<bool> {
-        const auto instance = VXS_TRY(linker.diagnose(location));
+        auto instance = VXS_TRY(linker.diagnose(location));
+        if (instance) add_source_to_hints(*common_, *instance);
         return instance && is_real_vm(instance->diagnosis.vm) ? visit(*instance) : true;
       });
 }

@@ -45,8 +45,8 @@ class SpanMedians {
 class Investigator {
  public:
   /// An empty `revision` selects the present if `is_current` (see open_history()), and otherwise
-  /// the newest commit, because later silence is then no evidence. `repository` must outlive the
-  /// result. Also returns the errors of parse_revision() and resolve_revision().
+  /// the newest commit, because later silence is then no evidence. `common` and `repository` must
+  /// outlive the result. Also returns the errors of parse_revision() and resolve_revision().
   [[nodiscard]] static Result<Investigator> open(const CommonOptions& common,
                                                  const store::reader::Repository& repository,
                                                  bool is_current, const std::string& revision = "");
@@ -71,10 +71,11 @@ class Investigator {
   [[nodiscard]] Result<std::vector<Dependent>> dependents(const Instance& instance) const;
 
  private:
-  Investigator(const store::reader::Repository& repository, const store::reader::CommitHead& head,
-               std::int64_t now_us)
-      : repository_(&repository), head_(head), now_us_(now_us) {}
+  Investigator(const CommonOptions& common, const store::reader::Repository& repository,
+               const store::reader::CommitHead& head, std::int64_t now_us)
+      : common_(&common), repository_(&repository), head_(head), now_us_(now_us) {}
 
+  const CommonOptions* common_;
   const store::reader::Repository* repository_;
   store::reader::CommitHead head_;
   std::int64_t now_us_;

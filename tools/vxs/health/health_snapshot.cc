@@ -37,23 +37,12 @@ std::vector<OverQuotaDomain> find_over_quota_domains(const std::string& socket,
   return domains;
 }
 
-/// An HA store's daemon gets less time than the host's own, so that both fit into one scrape.
-constexpr std::chrono::seconds kHaReplyTimeout{2};
-
-/// Sets `daemon` and `replicator`.
-void query_processes(HealthSnapshot& health) {
+/// Sets `replicator` in a snapshot whose `daemon` is set.
+void read_replicator(HealthSnapshot& health) {
   const std::string& socket = health.location.socket;
   auto& replicator = health.replicator;
   replicator = read_ha_member(socket);
-  if (!replicator) {
-    health.daemon = client::query_daemon_status(socket);
-    replicator = client::read_replicator_status(socket);
-  } else if (replicator->is_serving()) {
-    health.daemon = client::query_daemon_status(socket, kHaReplyTimeout);
-  } else {
-    health.daemon =
-        io_error("this host does not serve the HA store: " + describe_ha_member(*replicator));
-  }
+  if (!replicator) replicator = client::read_replicator_status(socket);
   if (!replicator || !health.daemon || !health.daemon->seq || !replicator->lag_seconds) return;
   const Seq daemon_seq = health.daemon->seq.value_or(0), etcd_seq = replicator->seq.value_or(0);
   replicator->lag_records = daemon_seq > etcd_seq ? daemon_seq - etcd_seq : 0;
@@ -68,13 +57,8 @@ void inspect_state_dir(HealthSnapshot& health) {
     if (auto denied = read_permission_error(path))
       health.permission_errors.push_back(*std::move(denied));
   }
+  inspect_history_files(health);
   const auto env = make_posix_env();
-  store::RepositoryFiles history(*env, history_dir, false);
-  if (auto findings = store::read_damage_report(history)) {
-    health.history_damage = *std::move(findings);
-  }
-  health.history_gap = store::LastGap::read(history);
-  if (auto reach = HistoryReach::measure(health.location)) health.history_reach = *std::move(reach);
   health.history_space = env->space(history_dir);
   health.journal_space = env->space(health.journal_dir);
 }
@@ -122,7 +106,8 @@ std::shared_ptr<const HealthSnapshot> take_ha_snapshot(const Location& host) {
   auto health = std::make_shared<HealthSnapshot>();
   Location& location = health->location;
   location.socket = socket;
-  query_processes(*health);
+  health->daemon = query_local_daemon(socket, client::kReplyTimeout);
+  read_replicator(*health);
   const client::Status daemon = health->daemon.value_or(client::Status());
   location.state_dir = daemon.state_dir.value_or(kHaStateDir);
   location.history_dir = daemon.history_repository.value_or(location.state_dir + "/history.git");
@@ -159,19 +144,30 @@ std::uint64_t history_disk_usage(const std::string& repository) {
              .bytes;
 }
 
+void inspect_history_files(HealthSnapshot& health) {
+  const auto env = make_posix_env();
+  store::RepositoryFiles history(*env, health.location.history_dir, false);
+  if (auto findings = store::read_damage_report(history)) {
+    health.history_damage = *std::move(findings);
+  }
+  health.history_gap = store::LastGap::read(history);
+  if (auto reach = HistoryReach::measure(health.location)) health.history_reach = *std::move(reach);
+}
+
 Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
   HealthSnapshot health;
   Location& location = health.location;
-  location = VXS_TRY(resolve_location(common, StateDirAccess::kAvoid, InvalidFiles::kSalvage));
+  Source source(common, InvalidFiles::kSalvage, client::kReplyTimeout);
+  location = VXS_TRY(source.location(StateDirAccess::kAvoid));
   health.is_state_dir_hung = !state_dir_responds(location);
-  if (!health.is_state_dir_hung)
-    location = VXS_TRY(resolve_location(common, StateDirAccess::kAllow, InvalidFiles::kSalvage));
-  query_processes(health);
+  if (!health.is_state_dir_hung) location = VXS_TRY(source.location());
+  health.daemon = source.daemon();
+  read_replicator(health);
   if (!health.daemon && is_permission_error(health.daemon.error())) {
     return tl::unexpected(health.daemon.error());
   }
   const client::Status* const daemon = health.daemon ? &*health.daemon : nullptr;
-  // This also covers a frozen file system, and a directory that only the daemon's options name.
+  // This also covers a frozen file system.
   if (daemon != nullptr && daemon->state_dir_unresponsive == true) health.is_state_dir_hung = true;
   if (daemon != nullptr)
     health.over_quota_domains = find_over_quota_domains(location.socket, *daemon);

@@ -70,6 +70,8 @@ struct HealthSnapshot {
   /// Whether this is the snapshot of an HA store. Its daemon is queried only on the leader.
   [[nodiscard]] bool is_ha_store() const { return replicator && replicator->is_ha_member(); }
 };
+/// Sets `history_damage`, `history_gap` and `history_reach` from the history at `health.location`.
+void inspect_history_files(HealthSnapshot& health);
 /// Takes a snapshot. If the daemon or the state directory is unresponsive, blocks for a few
 /// seconds. Errors: kIo if this user may not read the configuration or query the daemon, so that
 /// its state is unknown.

@@ -7,6 +7,7 @@
 #include <ranges>
 
 #include "store/history/format/history_source.hh"
+#include "tools/vxs/context/suggested_command.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 #include "tools/vxs/output/display.hh"
 
@@ -106,10 +107,10 @@ Finding refusal_finding(const Lifecycle& vm, const RefusedRequest& refusal) {
       domid == vm.domid ? "the guest" : "driver domain " + vm.label_of(domid);
   const std::string request = refusal.request + (refusal.path.empty() ? "" : " " + refusal.path);
   if (refusal.quota.empty()) {
-    return error_finding(
-        Cause::kPermissionDenied, refusal.stamp,
-        fmt::format("{} was denied {} ({})", domain, request, refusal.error),
-        fmt::format("Run 'vxs log --op perms {}' to see who set the permissions", refusal.path));
+    return error_finding(Cause::kPermissionDenied, refusal.stamp,
+                         fmt::format("{} was denied {} ({})", domain, request, refusal.error),
+                         fmt::format("Run 'vxs log --op perms {}' to see who set the permissions",
+                                     tools::shell_word(refusal.path)));
   }
   const std::string quota =
       refusal.quota == "unknown" ? "a quota" : fmt::format("its '{}' quota", refusal.quota);

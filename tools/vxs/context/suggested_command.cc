@@ -1,0 +1,86 @@
+#include "tools/vxs/context/suggested_command.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cctype>
+
+namespace vxs::tools {
+namespace {
+
+constexpr std::string_view kQuotedProgram = "'vxs ";
+constexpr std::string_view kQuotedUnset = "'env -u VXS_REPOSITORY ";
+
+/// Returns the position after the quote that closes the one at `open`, or the size of `text`.
+std::size_t quoted_command_end(std::string_view text, std::size_t open) {
+  bool is_in_word = false;  // between $' and '
+  for (std::size_t i = open + 1; i < text.size(); ++i) {
+    if (text[i] == '\\') {
+      ++i;
+    } else if (text.substr(i).starts_with("$'")) {
+      is_in_word = true;
+      ++i;
+    } else if (text[i] == '\'') {
+      if (!is_in_word) return i + 1;
+      is_in_word = false;
+    }
+  }
+  return text.size();
+}
+
+}  // namespace
+
+std::string shell_word(std::string_view word) {
+  if (word.empty()) return "\"\"";
+  const bool is_printable = std::ranges::all_of(word, [](char c) { return c >= ' ' && c <= '~'; });
+  std::string quoted;
+  for (const char c : word) {
+    const auto byte = static_cast<unsigned char>(c);
+    if (std::isalnum(byte) != 0 ||
+        std::string_view("%+,-./:@_").find(c) != std::string_view::npos) {
+      quoted += c;
+    } else {
+      quoted += is_printable ? fmt::format("\\{}", c) : fmt::format("\\{:03o}", byte);
+    }
+  }
+  return is_printable ? quoted : "$'" + quoted + '\'';
+}
+
+std::string command_prefix(const CommonOptions& common, Subject subject) {
+  const auto arguments = source_arguments(common, subject);
+  const bool must_unset =
+      common.is_variable_set && arguments.empty() && subject != Subject::kOperands;
+  std::string prefix = fmt::format("{}vxs", must_unset ? kQuotedUnset.substr(1) : "");
+  for (const std::string& argument : arguments) prefix += ' ' + shell_word(argument);
+  return prefix;
+}
+
+std::string with_source(const CommonOptions& common, std::string_view advice,
+                        std::optional<Subject> subject) {
+  std::string text;
+  for (std::size_t open = 0; (open = advice.find(kQuotedProgram)) != std::string_view::npos;) {
+    const std::size_t end = quoted_command_end(advice, open);
+    const std::string_view words = advice.substr(0, end).substr(open + kQuotedProgram.size());
+    const auto command = common.subjects.find(words.substr(0, words.find_first_of(" '")));
+    const Subject used =
+        command == common.subjects.end() ? Subject::kOperands : subject.value_or(command->second);
+    text += fmt::format("{}'{} {}", advice.substr(0, open), command_prefix(common, used), words);
+    if (!common.repository.empty() && (used == Subject::kHost || used == Subject::kPool))
+      text += " on the history's host";
+    advice.remove_prefix(end);
+  }
+  return text.append(advice);
+}
+
+std::string mask_command_spaces(std::string advice) {
+  for (const std::string_view start : {kQuotedProgram, kQuotedUnset}) {
+    for (std::size_t i = 0; (i = advice.find(start, i)) != std::string::npos;) {
+      for (const std::size_t end = quoted_command_end(advice, i); i < end; ++i) {
+        if (advice[i] == ' ') advice[i] = '_';
+      }
+    }
+  }
+  return advice;
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,31 @@
+// Makes the commands that vxs suggests work when they are pasted into a shell.
+//
+// Advice spells a command as 'vxs COMMAND ...', in single quotes and without global options, so the
+// code that gives the advice does not depend on the command line. report() and the other code that
+// prints advice pass it through with_source().
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "tools/vxs/context/source_options.hh"
+
+namespace vxs::tools {
+
+/// Quotes `word` for a shell, if necessary. The result is printable ASCII, so Output does not alter
+/// it. It uses backslashes where possible, because a suggested command is itself in quotes.
+[[nodiscard]] std::string shell_word(std::string_view word);
+
+/// Returns the start of a command on `subject` that uses the same source, such as "vxs -R a.git".
+[[nodiscard]] std::string command_prefix(const CommonOptions& common, Subject subject);
+
+/// Gives each command in `advice` its command_prefix(). If a command cannot use the selected
+/// repository, adds where to run it. `subject` overrides the commands' own subjects.
+[[nodiscard]] std::string with_source(const CommonOptions& common, std::string_view advice,
+                                      std::optional<Subject> subject = std::nullopt);
+
+/// Replaces the spaces within each command. Search the result for the places to wrap `advice`.
+[[nodiscard]] std::string mask_command_spaces(std::string advice);
+
+}  // namespace vxs::tools
