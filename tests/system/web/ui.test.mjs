@@ -289,12 +289,12 @@ testTask(
     await input.open(page.locator('.change').first());
     await waitForText('aside .commit', commit.slice(0, 12));
     // Arrives with the status.
-    await page.locator('aside .command code[title*="--repository"]').waitFor();
+    await page.locator('aside .command code[title*=" -R "]').waitFor();
     await input.open(page.locator('aside').getByLabel('Copy as vxs command'));
     await waitForText('aside .command', 'Copied');
     assert.equal(
       await page.evaluate(() => navigator.clipboard.readText()),
-      `vxs --repository=${process.env.VXS_WEB_REPOSITORY} show ${seq}`,
+      `vxs -R ${process.env.VXS_WEB_REPOSITORY} show ${seq}`,
     );
     await input.open(page.locator('.steppers a[href]', { hasText: 'Next' }));
     await waitForText('aside .subject', 'create /tool/pool/master');

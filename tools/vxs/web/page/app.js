@@ -48,11 +48,12 @@ function useView(view) {
 }
 
 function Header({ view, route, status, openHelp }) {
-  const hosts = useQuery(useHasPainted() ? 'pool' : null, {}, { isImmutable: true });
+  const showsPool = useHasPainted() && !isExternalRepository();
+  const hosts = useQuery(showsPool ? 'pool' : null, {}, { isImmutable: true });
   const tabs = Object.entries(views).filter(
     ([key]) => key !== 'search' && (key !== 'hosts' || hosts.rows.length > 0),
   );
-  const version = (!isExternalRepository() && status?.daemon?.version) || status?.vxs_version;
+  const version = status?.daemon?.version || status?.vxs_version;
   const hasTimes = !status?.history?.time || parseTime(status.history.time) > 0;
   return html`
     <header id="top">

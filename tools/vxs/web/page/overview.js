@@ -148,11 +148,7 @@ function VmProblems() {
 
 /// `connection` is the state that followHistory() reports, or 'connecting'.
 export function Overview({ connection, status }) {
-  // With --repository, the problems are those of the local daemon, which did not write the history.
-  const problems =
-    status && !isExternalRepository()
-      ? status.problems.filter((problem) => problem.severity !== 'info')
-      : [];
+  const problems = status?.problems.filter((problem) => problem.severity !== 'info') ?? [];
   const [kind, text, title] = describeHealth(connection, status, problems);
   return html`
     <section id="overview" aria-label="Overview">

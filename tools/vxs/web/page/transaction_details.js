@@ -5,7 +5,7 @@ import { html, useLayoutEffect, useRef, useState } from './preact.js';
 import { collisionsOf, describeOutcome, isAttempt, kindOf, kinds, nameChange } from './races.js';
 import { routeUrl, urlWith } from './route.js';
 import { formatMicroseconds, formatTime, parseTime } from './time.js';
-import { classes, Expired, formatCount, Placeholder } from './widgets.js';
+import { classes, Command, Expired, formatCount, Placeholder } from './widgets.js';
 
 const maxListedWatches = 500;
 
@@ -193,7 +193,10 @@ function RegisteredWatches({ at, by, children }) {
       <${Expired} ranges=${expired} />
       ${
         (note || rows.length === maxListedWatches) &&
-        html`<p class="muted">${note ?? `Truncated. Run vxs watches --at ${at} to list all.`}</p>`
+        html`
+          <p class="muted">${note ?? 'Truncated. This command lists all:'}</p>
+          ${!note && html`<${Command} name="watches" options=${{ at }} />`}
+        `
       }
     </details>
   `;

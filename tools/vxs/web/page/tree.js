@@ -1,7 +1,7 @@
 // The Tree view: browses the Xenstore tree at any revision, and highlights the nodes that differ
 // from another revision. A node's panel lists its changes.
 import { ChangeList, Steppers } from './changes.js';
-import { useQuery } from './client.js';
+import { isExternalRepository, useQuery } from './client.js';
 import { html, useEffect, useMemo, useRef, useState } from './preact.js';
 import { navigate, routeUrl, urlWith, useDraftFields } from './route.js';
 import { formatDateTime, parseTime } from './time.js';
@@ -191,7 +191,8 @@ function NodePanel({ path, tree: { at, isFixed }, route }) {
         last?.seq &&
         html`
           <p class="muted">To preview restoring this subtree, run on the host:</p>
-          <${Command} name="restore" options=${{ at: last.seq }} operands=${[node.path]} />
+          <${Command} name="restore" options=${{ at: last.seq }} operands=${[node.path]}
+            prefix=${isExternalRepository() ? 'vxs' : null} />
         `
       }
       <h3>Changes to this subtree</h3>

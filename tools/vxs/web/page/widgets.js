@@ -1,5 +1,5 @@
 // Small components that several views share.
-import { escapeInvisible, isExternalRepository } from './client.js';
+import { escapeInvisible } from './client.js';
 import { createContext, html, useContext, useEffect, useRef, useState } from './preact.js';
 import { formatDateTime, parseTime } from './time.js';
 import { explainPermissions, explainValue, isErrorValue } from './xen.js';
@@ -103,12 +103,14 @@ const shellQuote = (text) =>
 
 /// Shows the vxs command that prints the same data, with a button that copies it. Options with an
 /// empty value and empty operands are omitted.
-export function Command({ name, options = {}, operands = [] }) {
-  const repository = useContext(StatusContext)?.history?.repository;
+/// `prefix` replaces the program and options that select the displayed history.
+export function Command({ name, options = {}, operands = [], prefix }) {
+  const status = useContext(StatusContext);
   const [copiedText, setCopiedText] = useState('');
+  const start = prefix ?? status?.command_prefix;
+  if (!start) return null;
   const present = operands.filter((operand) => (operand ?? '') !== '').map(String);
   const words = [
-    ...(isExternalRepository() && repository ? [`--repository=${repository}`] : []),
     name,
     ...Object.entries(options)
       .filter(([, value]) => value)
@@ -116,10 +118,10 @@ export function Command({ name, options = {}, operands = [] }) {
     ...(present.some((operand) => operand.startsWith('-')) ? ['--'] : []),
     ...present,
   ].map((word) => shellQuote(escapeInvisible(word)));
-  const text = ['vxs', ...words].join(' ');
+  const text = [start, ...words].join(' ');
   return html`
     <span class="command">
-      <code title=${text}>${['vxs', ...words.slice(words.indexOf(name))].join(' ')}</code>
+      <code title=${text}><span class="prefix">${start}</span> ${words.join(' ')}</code>
       <button type="button" aria-label="Copy as vxs command" title="Copy as vxs command"
         onClick=${() => navigator.clipboard.writeText(text).then(() => setCopiedText(text))}>
         ${copiedText === text ? 'Copied' : 'Copy'}
