@@ -17,7 +17,7 @@ add_custom_target(default_tests)
 add_dependencies(default_tests unit_tests integration_tests crash_tests lint_tests pool_tests)
 
 set(VXS_TEST_ENVIRONMENT VXS_BUILD_DIR=${PROJECT_BINARY_DIR} VXS_SOURCE_DIR=${PROJECT_SOURCE_DIR}
-  PYTHONPATH=${PROJECT_SOURCE_DIR}/tests/support)
+  PYTHONPATH=${PROJECT_SOURCE_DIR}/tests/support VXS_REPOSITORY=)
 if(VXS_SANITIZE STREQUAL "address")
   # Stack-use-after-return detection slows the tests by a third. The default quarantine of 256 MB
   # and full allocation stack traces cost as much again.

@@ -77,7 +77,7 @@ class RecordingTest(HistoryTest):
 
     def test_an_empty_result_explains_a_misunderstood_argument(self):
         for command, hint in (("watches web1", "did you mean 'web1:'?"),
-                              ("show #138?", "vxs watches --at 138"),
+                              ("show #138?", f"vxs -R {self.repository} watches --at 138"),
                               ("log 214..201", "ends before it starts"),
                               ("log --since 1h --until 2h", "ends before it starts"),
                               ("log --overwrites --by cpu-limit", "--by selects only"),

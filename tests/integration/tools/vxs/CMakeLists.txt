@@ -78,6 +78,10 @@ vxs_add_test(saved_history
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/saved_history_test.py
   RUNS vxenstored vxs)
 
+vxs_add_test(source_choice
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/source_choice_test.py
+  RUNS vxenstored vxs)
+
 vxs_add_test(git_as_owner
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/git_as_owner_test.py
   RUNS vxs)

@@ -163,7 +163,7 @@ TEST_F(BlameCommandTest, PrintsAuthorsOfValueAndPermissions) {
 TEST_F(BlameCommandTest, RemovedNodeIsNotFoundAndSuggestsLog) {
   const VxsResult run = vxs({"blame", "/tool/example"});
   EXPECT_EQ(run.exit_code, 1);
-  EXPECT_THAT(run.err, HasSubstr("vxs log /tool/example"));
+  EXPECT_THAT(run.err, HasSubstr("vxs --state-dir " + dir_.path() + " log /tool/example"));
 }
 
 TEST_F(ConflictsTest, ReportsConflictingChangeAndPath) {
@@ -218,7 +218,7 @@ TEST_F(PathTest, MissingNodePrintsPathAndExitsWithCode1) {
 
 TEST_F(ShowTest, AcceptsGitRevisionSyntax) {
   repository_.set_ref(store::pin_ref("before"), history_.perms);
-  EXPECT_EQ(vxs({"show"}).out, vxs({"show", "11"}).out);
+  EXPECT_EQ(vxs({"show", "HEAD"}).out, vxs({"show", "11"}).out);
   const std::vector<std::pair<std::string, store::ObjectId>> cases{
       {"HEAD", history_.remove},
       {"@", history_.remove},

@@ -210,7 +210,7 @@ TEST_F(RecordedEvidence, RefusalIsCommitWithoutChanges) {
                                        .limit = 128});
   EXPECT_THAT(SampleTest::seqs(vxs({"log", "--by", "web", "--grep", "watches"})), ElementsAre("3"));
   EXPECT_THAT(SampleTest::seqs(vxs({"log", "/local"})), ElementsAre("2", "1"));
-  EXPECT_THAT(vxs({"show"}), HasSubstr("quota=watches"));
+  EXPECT_THAT(vxs({"show", "HEAD"}), HasSubstr("quota=watches"));
   EXPECT_EQ(log("-1 --format='%s|%(trailers:key=Domain,key=Incarnation,separator=|)' --stat main"),
             "web (dom1): refused WATCH /a ENOSPC quota=watches limit=128|Domain: 1|"
             "Incarnation: 7\n");

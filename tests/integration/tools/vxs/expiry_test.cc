@@ -69,7 +69,12 @@ class VxsExpiryTest : public HistoryFixture {
     const test::VxsResult result = test::run_vxs(arguments);
     arguments.insert(arguments.begin(), "--trust-index");
     const test::VxsResult indexed = test::run_vxs(arguments);
-    EXPECT_EQ(indexed.out + indexed.err, result.out + result.err);
+    // A suggested command repeats the option.
+    std::string errors = indexed.err;
+    const std::string option = " --trust-index";
+    if (const auto at = errors.find(option); at != std::string::npos)
+      errors.erase(at, option.size());
+    EXPECT_EQ(indexed.out + errors, result.out + result.err);
     return fmt::format("{} {}{}", result.exit_code, result.out, result.err);
   }
   std::vector<std::string> logged_seqs() {
@@ -82,7 +87,7 @@ TEST_F(VxsExpiryTest, MarkersAreInvisible) {
   EXPECT_THAT(logged_seqs(), ElementsAre("13", "11", "10", "8", "7", "5", "4", "2", "1"));
   EXPECT_THAT(vxs({"--json", "top", "time", "--intervals", "1"}),
               HasSubstr(R"("commit_count":9,)"));
-  EXPECT_EQ(vxs({"show"}), vxs({"show", "13"}));
+  EXPECT_EQ(vxs({"show", "HEAD"}), vxs({"show", "13"}));
   EXPECT_EQ(vxs({"show", "HEAD~3"}), vxs({"show", "8"}));
   EXPECT_THAT(vxs({"log"}), Not(HasSubstr("expired")));
 }

@@ -188,7 +188,7 @@ TEST_F(IngestTest, DumpHasNoTimesAuthorsOrSecrets) {
   const std::string history = ingest(write_file("dump",
                                                 "/a = \"1\"\n/vm/u/vncpasswd = \"hunter2\"\n"
                                                 "/params = \"rbd:a:key=hunter2:b\"\n"));
-  const std::string text = query(history, {"log", "-p"}) + query(history, {"show"}) +
+  const std::string text = query(history, {"log", "-p"}) + query(history, {"show", "HEAD"}) +
                            query(history, {"--json", "log"}) + query(history, {"blame", "/"}) +
                            query(history, {"--json", "blame", "/a"});
   EXPECT_THAT(text, Not(HasSubstr("1970")));
@@ -217,7 +217,7 @@ TEST_F(IngestTest, LongLogIsIndexedAndEndsAtItsLastLine) {
 
 TEST_F(IngestTest, ReadsPipesAndGzipAndNeverOverwrites) {
   write_file("dump.txt", "/a = \"1\"\n");
-  EXPECT_THAT(shell("cat dump.txt | $0 ingest -"), HasSubstr("vxs --repository xenstore.git why"));
+  EXPECT_THAT(shell("cat dump.txt | $0 ingest -"), HasSubstr("vxs -R xenstore.git why"));
   EXPECT_THAT(shell("$0 ingest - <dump.txt"), HasSubstr("into xenstore-2.git: 1 node"));
   EXPECT_THAT(shell("gzip -k dump.txt && $0 ingest dump.txt.gz"), HasSubstr("into dump.git"));
   const VxsResult again = run_vxs({"ingest", path("dump.txt"), "-o", path("dump.git")});

@@ -223,7 +223,7 @@ class OutputTest(unittest.TestCase):
         self.vxs("watches", "/tool/x")
         write(b"c")
         self.vxs("watches", "--all")
-        self.assertTrue(self.vxs("show")[0]["watches"]["matches"])
+        self.assertTrue(self.vxs("show", "HEAD")[0]["watches"]["matches"])
         client.call(Type.WRITE, "/libxl/77/type", "pv")
         orphans = eventually(lambda: self.vxs("vms", "--orphans", may_be_empty=True))
         self.assertIn("/libxl/77", orphans[0]["orphaned_paths"])

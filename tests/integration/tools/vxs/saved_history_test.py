@@ -89,7 +89,7 @@ class SavedHistoryTest(unittest.TestCase):
         self.assertRegex(self.vxs("why", "some.log").stderr, "hint: .*vxs ingest")
         self.assertIn("--starts", self.vxs("diff web1 web2").stderr)
         self.assertNotIn("--starts", self.vxs("diff 5 typo").stderr)
-        self.assertIn("did you mean 'vxs top conflicts'?", self.vxs("top conflict").stderr)
+        self.assertIn("did you mean 'vxs -R races.git top conflicts'?", self.vxs("top conflict").stderr)
         self.assertNotIn("did you mean", self.vxs("top /absent").stderr)
 
     def test_ingest_reports_that_its_default_name_is_taken(self):

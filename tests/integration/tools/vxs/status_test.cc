@@ -229,7 +229,8 @@ TEST_F(StatusTest, FitsOnScreenWithCriticalProblemsFirst) {
   const VxsResult run = vxs({"status"});
   EXPECT_EQ(run.exit_code, 1);
   EXPECT_THAT(run.out, testing::StartsWith("! The history is suspended: "));
-  EXPECT_THAT(run.out, HasSubstr(" more problems not shown; run 'vxs status --all'.\n"));
+  EXPECT_THAT(run.out, HasSubstr(" more problems not shown; run 'vxs --state-dir " + dir_.path() +
+                                 " status --all'.\n"));
   EXPECT_LE(lines(run.out).size(), 23u) << "one row is reserved for the prompt\n" << run.out;
   const VxsResult all = vxs({"status", "--all"});
   EXPECT_THAT(unwrap_lines(all.out),

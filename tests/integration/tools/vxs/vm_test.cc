@@ -128,7 +128,8 @@ TEST_F(VxsVmTest, DestroyedVmDoesNotResolveToReusedDomid) {
   const test::VxsResult diff = vxs({"diff", "11", "now", "web1:name"});
   EXPECT_THAT(diff.out, HasSubstr("web1"));
   EXPECT_THAT(diff.out, Not(HasSubstr("other")));
-  EXPECT_THAT(vxs({"quota", "web1"}).err, HasSubstr("web1: the VM no longer exists"));
+  EXPECT_THAT(test::run_vxs({"--state-dir", scratch.path(), "quota", "web1"}).err,
+              HasSubstr("web1: the VM no longer exists"));
 }
 
 TEST_F(VxsVmTest, TopCountsInstancesSeparatelyAndHonoursRange) {
@@ -360,7 +361,8 @@ TEST_F(VxsVmTest, TopTakesTheFiltersOfLog) {
   EXPECT_THAT(vxs({"top", "time", "--by", "xl", "--intervals=1"}).out, HasSubstr(" 5  ####"));
   EXPECT_EQ(lines(vxs({"--json", "top", "web1", "-1"}).out).size(), 1U);
   EXPECT_EQ(vxs({"top", "time", "-n", "5"}).exit_code, 2);
-  EXPECT_THAT(vxs({"top", "requests", "web1"}).err, HasSubstr("cannot filter 'top requests'"));
+  EXPECT_THAT(test::run_vxs({"top", "requests", "web1"}).err,
+              HasSubstr("cannot filter 'top requests'"));
 }
 
 TEST_F(VxsVmTest, AtSelectsThePastInEveryCommand) {

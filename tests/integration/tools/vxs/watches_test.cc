@@ -252,7 +252,7 @@ TEST_F(WatchLogTest, SquashedRecordsHaveTheirOwnWatches) {
 class LiveWatchLogTest : public testing::Test {
  protected:
   LiveWatchLogTest() {
-    EXPECT_TRUE(support::eventually([&] { return vxs({"show"}).exit_code == 0; }));
+    EXPECT_TRUE(support::eventually([&] { return vxs({"show", "HEAD"}).exit_code == 0; }));
   }
   static support::VxenstoredOptions options_for(const support::FakeMachine& machine) {
     support::VxenstoredOptions options;
@@ -277,7 +277,7 @@ TEST_F(LiveWatchLogTest, CloneHasWatchOfClientThatNeverWrote) {
   daemon_.restart();
   support::WireClient writer(daemon_.socket_path());
   ASSERT_EQ(support::write(writer, "/tool/right", "1"), "");
-  EXPECT_THAT(vxs({"show"}).out, HasSubstr("Matching watches: none\n"));
+  EXPECT_THAT(vxs({"show", "HEAD"}).out, HasSubstr("Matching watches: none\n"));
   const std::string clone = daemon_.dir() + "/clone.git";
   history_test::git_ok(daemon_.history_dir(),
                        "clone -q --mirror " + daemon_.history_dir() + ' ' + clone);
@@ -323,7 +323,7 @@ class WatchMatchTest : public LiveWatchLogTest {
     for (const std::uint32_t domid : {5U, 6U, 7U}) {
       for (const auto& event : guests_.at(domid).drain()) sent.insert(event.token);
     }
-    const auto commit = SampleTest::parse_json_lines(vxs({"--json", "show"}).out).at(0);
+    const auto commit = SampleTest::parse_json_lines(vxs({"--json", "show", "HEAD"}).out).at(0);
     for (const auto& match : commit["watches"]["matches"]) {
       matched.insert(match["domid"].dump() + match.value("path", "") + match["depth"].dump());
     }
