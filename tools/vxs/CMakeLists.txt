@@ -15,6 +15,7 @@ vxs_library(vxs_ingest
 vxs_library(vxs_tool
   SOURCES
     output/display.cc
+    output/errors.cc
     output/json.cc
     output/output.cc
     output/pager.cc

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <filesystem>
-#include <iostream>
 
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
@@ -199,14 +198,6 @@ Result<void> check_replaceable(const std::string& path) {
   if (!std::filesystem::exists(status) || std::filesystem::is_regular_file(status)) return {};
   return with_hint(io_error("cannot write " + path + ": not a regular file"),
                    "use - for standard output");
-}
-
-void print_error(const std::string& message) { std::cerr << "vxs: " << printable(message) << '\n'; }
-
-void print_error(const Error& error) { print_error(error_lines(with_permission_hint(error))); }
-
-void print_warning(const std::string& effect, const Error& cause) {
-  print_error(with_context("warning: " + effect, cause).value());
 }
 
 int report(Context& context, const Error& error) {

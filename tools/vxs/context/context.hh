@@ -15,6 +15,7 @@
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/context/location.hh"
 #include "tools/vxs/context/suggested_command.hh"
+#include "tools/vxs/output/errors.hh"
 #include "tools/vxs/output/output.hh"
 
 namespace vxs::tools {
@@ -85,12 +86,6 @@ struct ResolvedPath {
 /// else would destroy a device, FIFO or symbolic link. Errors: kIo.
 [[nodiscard]] Result<void> check_replaceable(const std::string& path);
 
-/// Prints "vxs: <message>" on stderr.
-void print_error(const std::string& message);
-/// Also prints the hint on its own line, including the one for permission errors (permission.hh).
-void print_error(const Error& error);
-/// Like print_error(), but starts with "warning: <effect>: ".
-void print_warning(const std::string& effect, const Error& cause);
 /// Flushes the output, prints the error on stderr and returns the corresponding exit code.
 int report(Context& context, const Error& error);
 /// Reports the result of a function such as not_found().

@@ -17,7 +17,6 @@
 #include "daemon/client/query/queries.hh"
 #include "store/base/result.hh"
 #include "store/base/text.hh"
-#include "tools/vxs/context/daemon_state.hh"
 
 namespace vxs::tools {
 namespace {

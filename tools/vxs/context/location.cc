@@ -18,9 +18,9 @@
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/text.hh"
-#include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/history_sync.hh"
+#include "tools/vxs/output/errors.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
