@@ -73,7 +73,7 @@ struct LockHost {
 TEST(DiskLock, CommandsRefuseASecondHostWhileAVmIsRunningOrSaved) {
   EtcdCluster etcd(1, kFastElections);
   const LockHost a(etcd, "a"), b(etcd, "b");
-  EXPECT_THAT(b.run({"lock", "ready"}).err, HasSubstr("waiting for the locks of a."));
+  EXPECT_THAT(b.run({"lock", "ready"}).err, HasSubstr("waiting for the locks of a\nhint: "));
   EXPECT_EQ(a.attach().out, "disk=name-web1\n");
   EXPECT_EQ(b.run({"lock", "ready"}).exit_code, 0);
   const CompletedProcess refused = b.attach();
@@ -163,7 +163,7 @@ TEST(DiskLock, ForcedClusterGrantsNothingUntilTheOtherHostHasReported) {
   etcd.restart(0, {"--force-new-cluster"});
   ASSERT_EQ(b.run({"lock", "sync"}).err, "");
   EXPECT_THAT(b.attach({"--timeout=1ms"}).err,
-              HasSubstr("new cluster: waiting for the locks of a."));
+              HasSubstr("new cluster: waiting for the locks of a\nhint: "));
   a.command.back() = etcd.addresses()[0];
   EXPECT_EQ(a.run({"lock", "sync"}).err, "");
   EXPECT_THAT(b.attach().err, HasSubstr("in use by"));
