@@ -44,6 +44,11 @@ inline constexpr const char* kSharedMemoryDirectory = "/dev/shm";
   return (runtime_directory(path.parent_path()) + '/' + path.filename().string()).append(suffix);
 }
 
+/// Returns the file that holds the path of the daemon's history, for vxs to read if it hangs.
+[[nodiscard]] inline std::string history_path_file(const std::string& socket) {
+  return runtime_file(socket, ".history");
+}
+
 /// Returns the directory for the records of crashes, lost events and poison requests of the daemon
 /// on `socket`. Unlike the runtime directory, it belongs to the daemon's user.
 [[nodiscard]] inline std::string report_directory(const std::string& socket) {

@@ -2,11 +2,14 @@
 
 #include <string>
 
+#include "daemon/config/runtime_directory.hh"
 #include "daemon/logging/spdlog.hh"
+#include "store/base/replace_file.hh"
 
 namespace vxs::daemon {
 
 void prepare_history_storage(const config::Config& config, Env& env, std::int64_t now) {
+  (void)replace_file(config::history_path_file(config.socket_path), config.history_dir());
   if (config.history_storage != config::HistoryStorage::kMemory) return;
   if (!env.is_memory_file_system(config.runtime_dir())) {
     spdlog::warn("history.storage is \"memory\", but {} is not on a tmpfs", config.runtime_dir());

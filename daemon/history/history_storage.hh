@@ -1,4 +1,4 @@
-// Prepares the host for a history that is kept in memory (`storage` in [history]).
+// Prepares the location of the history (`storage` in [history]).
 #pragma once
 
 #include <cstdint>
@@ -8,9 +8,9 @@
 
 namespace vxs::daemon {
 
-/// Does nothing unless the history is kept in memory. Otherwise renames any history on disk, and
-/// logs a warning for that and if the run directory is not in memory. `now` is in seconds since the
-/// Unix epoch.
+/// Writes config::history_path_file(). If the history is kept in memory, renames any history on
+/// disk, and logs a warning for that and if the run directory is not in memory. `now` is in seconds
+/// since the Unix epoch.
 ///
 /// Sequence numbers restart at each boot while the history is in memory. If the setting were
 /// changed back, recovery would therefore mistake the history on disk for a newer state.

@@ -39,11 +39,21 @@ constexpr std::string_view kGitQueries =
 
 Needs git_needs(const GitOptions& options) {
   if (options.names_repository()) return kReadsOperands;
-  const auto name = std::ranges::find_if(options.arguments, [](const std::string& word) {
-    return !word.starts_with('-') && word.find('=') == std::string::npos;
-  });
+  const auto is_among = [](std::string_view words, std::string_view word) {
+    return std::ranges::count(split(words, ' '), word) != 0;
+  };
+  const auto end = options.arguments.end();
+  auto name = options.arguments.begin();
+  while (name != end && name->starts_with('-')) {
+    const bool has_operand = is_among("-C -c --git-dir --namespace --work-tree", *name);
+    std::ranges::advance(name, has_operand ? 2 : 1, end);
+  }
+  const auto only_lists = [&](std::string_view word) {
+    return is_among("-a -l -r -v --list", word);
+  };
   const bool is_query =
-      name == options.arguments.end() || std::ranges::count(split(kGitQueries, ' '), *name) != 0;
+      name == end || is_among(kGitQueries, *name) ||
+      (is_among("branch config tag", *name) && std::all_of(name + 1, end, only_lists));
   return is_query ? kReadsHistory : kModifiesWithHistory;
 }
 

@@ -220,6 +220,10 @@ class Report {
 };
 
 int run(Context& context, const ReportOptions& options) {
+  if (!context.common.repository.empty()) {
+    const auto repository = open_repository(context.common.repository);
+    if (!repository) return report(context, repository.error());
+  }
   context.out.filter_lines([is_json = context.json()](std::string_view line) {
     return filter_report_line(line, is_json);
   });

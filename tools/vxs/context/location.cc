@@ -11,6 +11,7 @@
 #include "daemon/client/query/queries.hh"
 #include "daemon/config/file.hh"
 #include "daemon/config/options.hh"
+#include "daemon/config/runtime_directory.hh"
 #include "daemon/config/salvage.hh"
 #include "daemon/config/settings.hh"
 #include "store/base/env.hh"
@@ -113,23 +114,27 @@ const Result<client::Status>& Source::daemon() {
 }
 
 Result<Location> Source::location(StateDirAccess access) {
-  return locate(access, !common_.names_history() && daemon() ? &*daemon() : nullptr);
+  return locate(access, common_.names_history() ? nullptr : &daemon());
 }
 
 Result<Location> Source::configured_location(StateDirAccess access) {
   return locate(access, nullptr);
 }
 
-Result<Location> Source::locate(StateDirAccess access, const client::Status* running) {
+Result<Location> Source::locate(StateDirAccess access, const Result<client::Status>* reply) {
   VXS_TRY(read_files());
   config::Config config = **config_;
   if (!common_.names_source()) VXS_TRY(check_daemon_is_local(config.socket_path));
   std::error_code ignored;
   std::optional<std::string> reported_history;
-  if (running != nullptr) {
-    config.state_dir = running->state_dir.value_or(config.state_dir);
-    config.journal_dir = running->journal_dir.value_or(config.journal_dir);
-    reported_history = running->history_repository;
+  if (reply != nullptr && *reply) {
+    const client::Status& running = **reply;
+    config.state_dir = running.state_dir.value_or(config.state_dir);
+    config.journal_dir = running.journal_dir.value_or(config.journal_dir);
+    reported_history = running.history_repository;
+  } else if (reply != nullptr && client::is_unresponsive_error(reply->error())) {
+    if (auto path = read_text(config::history_path_file(config.socket_path)))
+      reported_history = *std::move(path);
   } else if (access == StateDirAccess::kAllow &&
              (!common_.state_dir.empty() || is_default_ha_socket(config.socket_path))) {
     // Prefer a history in that directory, which may be a copy, to this host's history in memory.
@@ -137,9 +142,9 @@ Result<Location> Source::locate(StateDirAccess access, const client::Status* run
     if (!std::filesystem::exists(config.history_dir(), ignored)) config.history_storage = storage;
   }
   if (reported_history) {  // The default size limit depends on the storage.
-    config.history_storage = config::HistoryStorage::kDisk;
+    config.history_storage = config::HistoryStorage::kMemory;
     if (config.history_dir() != *reported_history)
-      config.history_storage = config::HistoryStorage::kMemory;
+      config.history_storage = config::HistoryStorage::kDisk;
   }
   const std::string own_history = reported_history.value_or(config.history_dir());
   Location found;
@@ -153,6 +158,7 @@ Result<Location> Source::locate(StateDirAccess access, const client::Status* run
   found.control_domid = config.control_domid;
   found.is_in_pool = has_etcd_endpoints(config.files);
   found.config_error = config::fault_of(config.files);
+  found.config_option = common_.config;
   if (access == StateDirAccess::kAvoid) return found;
   found.is_own_history = is_same_directory(found.history_dir, own_history);
   const DiskSpace space = make_posix_env()->space(found.history_dir);

@@ -30,6 +30,7 @@ struct Location {
   DomId store_domid = 0, control_domid = 0;
   bool is_in_pool = false;                    ///< The configuration has etcd endpoints.
   std::optional<std::string> config_error{};  ///< The first error in the files.
+  std::string config_option;                  ///< The file that --config names, if any.
 };
 enum class StateDirAccess : std::uint8_t {
   kAllow,
@@ -70,7 +71,7 @@ class Source {
   [[nodiscard]] Result<bool> sync(const Location& location);
 
  private:
-  Result<Location> locate(StateDirAccess access, const client::Status* running);
+  Result<Location> locate(StateDirAccess access, const Result<client::Status>* reply);
 
   const CommonOptions& common_;
   InvalidFiles invalid_files_;

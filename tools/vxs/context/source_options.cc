@@ -13,7 +13,7 @@ Result<void> accept_source_options(CommonOptions& common, const Needs& needs) {
                                  : "this command operates on a running system, not on a history";
   if (!common.repository.empty() && needs.subject != Subject::kHistory)
     return invalid("cannot use --repository: " + reason);
-  if (!common.is_variable_set || common.names_source() || needs.subject == Subject::kOperands)
+  if (!common.is_variable_set || common.names_history() || needs.subject == Subject::kOperands)
     return {};
   // Do not fall back to this host: the user may expect the command to apply to the copy.
   const std::string unset = "to use this host, run 'unset VXS_REPOSITORY'";

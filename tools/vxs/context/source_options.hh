@@ -54,7 +54,7 @@ struct CommonOptions {
   [[nodiscard]] bool names_source() const { return names_history() || !config.empty(); }
 };
 
-/// Applies VXS_REPOSITORY to `common`, unless an option names a source. Fails with kInvalid if the
+/// Applies VXS_REPOSITORY to `common`, unless an option names a history. Fails with kInvalid if the
 /// command would ignore the selected history, or if only the variable selects it for a change.
 [[nodiscard]] Result<void> accept_source_options(CommonOptions& common, const Needs& needs);
 

@@ -11,6 +11,15 @@ namespace {
 constexpr std::string_view kQuotedProgram = "'vxs ";
 constexpr std::string_view kQuotedUnset = "'env -u VXS_REPOSITORY ";
 
+/// Like find(), but ignores a quote within a word, such as a VM's name.
+std::size_t find_command(std::string_view text, std::string_view start, std::size_t from = 0) {
+  std::size_t open = text.find(start, from);
+  while (open != std::string_view::npos && open != 0 &&
+         std::string_view(" \n(").find(text[open - 1]) == std::string_view::npos)
+    open = text.find(start, open + 1);
+  return open;
+}
+
 /// Returns the position after the quote that closes the one at `open`, or the size of `text`.
 std::size_t quoted_command_end(std::string_view text, std::size_t open) {
   bool is_in_word = false;  // between $' and '
@@ -48,8 +57,9 @@ std::string shell_word(std::string_view word) {
 
 std::string command_prefix(const CommonOptions& common, Subject subject) {
   const auto arguments = source_arguments(common, subject);
-  const bool must_unset =
-      common.is_variable_set && arguments.empty() && subject != Subject::kOperands;
+  const bool names_history = std::ranges::any_of(
+      arguments, [](const std::string& word) { return word == "-R" || word == "--state-dir"; });
+  const bool must_unset = common.is_variable_set && !names_history && subject != Subject::kOperands;
   std::string prefix = fmt::format("{}vxs", must_unset ? kQuotedUnset.substr(1) : "");
   for (const std::string& argument : arguments) prefix += ' ' + shell_word(argument);
   return prefix;
@@ -58,7 +68,8 @@ std::string command_prefix(const CommonOptions& common, Subject subject) {
 std::string with_source(const CommonOptions& common, std::string_view advice,
                         std::optional<Subject> subject) {
   std::string text;
-  for (std::size_t open = 0; (open = advice.find(kQuotedProgram)) != std::string_view::npos;) {
+  for (std::size_t open = 0;
+       (open = find_command(advice, kQuotedProgram)) != std::string_view::npos;) {
     const std::size_t end = quoted_command_end(advice, open);
     const std::string_view words = advice.substr(0, end).substr(open + kQuotedProgram.size());
     const auto command = common.subjects.find(words.substr(0, words.find_first_of(" '")));
@@ -74,7 +85,7 @@ std::string with_source(const CommonOptions& common, std::string_view advice,
 
 std::string mask_command_spaces(std::string advice) {
   for (const std::string_view start : {kQuotedProgram, kQuotedUnset}) {
-    for (std::size_t i = 0; (i = advice.find(start, i)) != std::string::npos;) {
+    for (std::size_t i = 0; (i = find_command(advice, start, i)) != std::string::npos;) {
       for (const std::size_t end = quoted_command_end(advice, i); i < end; ++i) {
         if (advice[i] == ' ') advice[i] = '_';
       }

@@ -12,6 +12,7 @@
 #include "store/base/result.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/ha_member.hh"
+#include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
@@ -167,6 +168,11 @@ Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
     return tl::unexpected(health.daemon.error());
   }
   const client::Status* const daemon = health.daemon ? &*health.daemon : nullptr;
+  if (daemon != nullptr && daemon->state_dir && !common.state_dir.empty() &&
+      !health.is_state_dir_hung && !is_same_directory(*daemon->state_dir, location.state_dir)) {
+    return invalid("cannot use --state-dir: the running daemon uses " + *daemon->state_dir,
+                   "to inspect a copy, select its history with -R");
+  }
   // This also covers a frozen file system.
   if (daemon != nullptr && daemon->state_dir_unresponsive == true) health.is_state_dir_hung = true;
   if (daemon != nullptr)

@@ -11,6 +11,7 @@
 #include "store/base/plural.hh"
 #include "store/history/reader/revision.hh"
 #include "tools/vxs/context/daemon_state.hh"
+#include "tools/vxs/context/suggested_command.hh"
 
 namespace vxs::tools {
 namespace {
@@ -135,15 +136,17 @@ class ProblemFinder {
     const auto at_start = health_.daemon ? health_.daemon->config_error : std::nullopt;
     const auto& current = health_.location.config_error;
     if (!at_start && !current) return;
+    const std::string& file = health_.location.config_option;
     add("config-invalid",
         current ? "The configuration is invalid: " + *current
                 : "The daemon started with an invalid configuration: " + at_start.value_or(""),
         fmt::format(
-            "{} Once 'vxenstored --check-config' passes, run 'systemctl reload vxenstored' or send "
-            "SIGHUP to the daemon.",
+            "{} Once 'vxenstored --check-config{}' passes, run 'systemctl reload vxenstored' or "
+            "send SIGHUP to the daemon.",
             at_start
                 ? "The daemon uses only the valid settings, and does not write the history."
-                : "Reloads and live updates fail, and no history is written after the next boot."));
+                : "Reloads and live updates fail, and no history is written after the next boot.",
+            file.empty() ? "" : " --config " + shell_word(file)));
   }
 
   void check_crashes() {

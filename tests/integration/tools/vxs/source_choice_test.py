@@ -124,6 +124,11 @@ class SourceChoiceTest(unittest.TestCase):
         for command in CHANGES + LOCAL_CHANGES:
             self.expect(f"VXS_REPOSITORY=state/history.git vxs {command}", (2,), "makes changes")
         self.expect("VXS_REPOSITORY=copy vxs -R state/history.git pin rm kept")
+        self.expect("VXS_REPOSITORY=copy vxs --config /dev/null export -", (2,), "not on a history")
+        self.expect("VXS_REPOSITORY=copy vxs git --namespace log tag a", (2,), "makes changes")
+        self.expect("VXS_REPOSITORY=copy vxs git branch -a", text="main")
+        self.expect("vxs --state-dir copy status", (2,), "the running daemon uses")
+        self.expect("vxs -R absent report", (3,))
         self.expect("VXS_REPOSITORY=absent vxs --state-dir state read /tool/a", text="live")
 
     def test_an_invalid_file_prevents_only_changes(self):
@@ -157,7 +162,7 @@ class SourceChoiceTest(unittest.TestCase):
         self.expect("vxs --state-dir state read /tool/a", text="live")
 
     def test_a_hung_daemon_with_a_full_backlog_only_delays_queries(self):
-        self.start_daemon()
+        self.start_daemon("--state-dir elsewhere")
         pid = json.loads(self.expect("vxs status --json", (0, 1)))["daemon"]["pid"]
         os.kill(pid, signal.SIGSTOP)
         self.addCleanup(os.kill, pid, signal.SIGCONT)
