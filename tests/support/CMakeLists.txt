@@ -101,7 +101,7 @@ vxs_test_program(fake_daemon
 vxs_test_program(old_kernel
   SOURCES old_kernel.cc)
 
-# Makes the daemon see a different boot ID, to simulate a reboot.
+# Makes the daemon see a different boot ID, clock and amount of free space.
 vxs_preload_library(other_boot other_boot.cc)
 
 # Simulates a disk that stalls periodically.

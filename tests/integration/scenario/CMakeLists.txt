@@ -1,5 +1,3 @@
-vxs_preload_library(scenario_clock clock.c)
-
 vxs_test_program(scenario-process
   SOURCES process.cc)
 
@@ -16,5 +14,5 @@ vxs_test(scenario_test
     vm.cc
     why_test.cc
   LINK vxs_test_toolstack
-  RUNS fakexen scenario-process scenario_clock vxenstored vxs
+  RUNS fakexen other_boot scenario-process vxenstored vxs
   LABELS sanitize_long)

@@ -30,8 +30,8 @@ Host::Host() {
 
   support::VxenstoredOptions options;
   options.machine = machine_.dir();
-  options.env = {{"VXS_SCENARIO_CLOCK", clock},
-                 {"LD_PRELOAD", support::helper_path("libscenario_clock.so")}};
+  options.env = {{"FAKE_CLOCK_FILE", clock},
+                 {"LD_PRELOAD", support::helper_path("libother_boot.so")}};
   daemon_ = std::make_unique<support::VxenstoredProcess>(options);
   kernel_ = std::make_unique<support::FakeGuest>(machine_.machine(), 0);
   admin_ = std::make_unique<support::WireClient>(daemon_->socket_path());
