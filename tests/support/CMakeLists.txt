@@ -106,3 +106,7 @@ vxs_preload_library(other_boot other_boot.cc)
 
 # Simulates a disk that stalls periodically.
 vxs_preload_library(slow_disk slow_disk.cc)
+
+# The programs that simulated_host.py and the aged store need, for RUNS.
+add_custom_target(simulated_host)
+add_dependencies(simulated_host fakexen guest-relay other_boot vxenstored vxs)

@@ -6,7 +6,8 @@
 //   FAKE_DISK_DIR      the directory that FakeClock's disk contains
 //
 // The clock file is mapped, so overwrite it in place. A change takes effect at once, but does not
-// wake a sleeping process. CLOCK_MONOTONIC is unaffected, so that no watchdog fires.
+// wake a sleeping process. CLOCK_MONOTONIC is unaffected, so that no watchdog fires, except that it
+// follows the uptime in the program whose name is FAKE_MONOTONIC_PROGRAM.
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <sys/mman.h>
@@ -15,6 +16,7 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <cerrno>
 #include <cstdint>
 #include <cstdio>
 #include <cstdlib>
@@ -31,6 +33,7 @@ struct FakeClock {
 };
 
 const FakeClock* fake_clock = nullptr;
+bool monotonic_is_uptime = false;
 
 [[gnu::constructor]] void map_clock_file() {
   const char* const path = std::getenv("FAKE_CLOCK_FILE");
@@ -39,11 +42,15 @@ const FakeClock* fake_clock = nullptr;
   void* const page = ::mmap(nullptr, sizeof(FakeClock), PROT_READ, MAP_SHARED, file, 0);
   if (page != MAP_FAILED) fake_clock = static_cast<const FakeClock*>(page);
   ::close(file);
+  const char* const program = std::getenv("FAKE_MONOTONIC_PROGRAM");
+  monotonic_is_uptime =
+      program != nullptr && std::strcmp(program, program_invocation_short_name) == 0;
 }
 
 }  // namespace
 
 extern "C" int clock_gettime(clockid_t clock, timespec* now) noexcept {
+  if (clock == CLOCK_MONOTONIC && monotonic_is_uptime) clock = CLOCK_BOOTTIME;
   if (::syscall(SYS_clock_gettime, clock, now) != 0) return -1;
   if (fake_clock == nullptr || (clock != CLOCK_REALTIME && clock != CLOCK_BOOTTIME)) return 0;
   const std::int64_t us =

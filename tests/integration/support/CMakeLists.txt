@@ -7,4 +7,4 @@ vxs_test(support_integration_test
     vxenstored_process_test.cc
     wire_client_test.cc
   LINK vxs_test_support
-  RUNS fake-guest fakexen vxenstored)
+  RUNS fake-guest fakexen simulated_host vxenstored)

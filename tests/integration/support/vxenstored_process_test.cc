@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <stdexcept>
 
+#include "tests/support/aged_store.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/wire_client.hh"
 
@@ -30,6 +31,17 @@ TEST_F(VxenstoredProcessTest, Bug_MissingBinaryThrowsWithBuildHint) {
         << error.what();
   }
   setenv("VXS_BUILD_DIR", build.c_str(), 1);
+}
+
+TEST_F(VxenstoredProcessTest, ContinuesTheAgedStore) {
+  VxenstoredProcess daemon;
+  restart_with_aged_store(daemon);
+  WireClient client(daemon.socket_path());
+  EXPECT_EQ(client.call(kRead, std::string("/aged/day") + '\0').payload, "180");
+  EXPECT_FALSE(client.call(kWrite, std::string("/aged/day") + '\0' + "181").is_error());
+  ASSERT_EQ(daemon.terminate(), 0);
+  const std::string git = "git --git-dir " + daemon.history_dir();
+  EXPECT_EQ(run_in_shell(git + " show pinned/aged:aged/day main:aged/day").output, "35\n181\n");
 }
 
 TEST_F(VxenstoredProcessTest, WritesFilesToPrivateDirectory) {

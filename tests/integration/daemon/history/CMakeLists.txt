@@ -17,4 +17,4 @@ vxs_test(history_process_integration_test
 # The archive, clones and standby hosts follow a history that expires.
 vxs_add_test(history_followers
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/followers_test.py
-  RUNS other_boot vxenstored vxs)
+  RUNS simulated_host)

@@ -14,6 +14,7 @@ import unittest
 import uuid
 from pathlib import Path
 
+from aged_store import copy_aged_store
 from long_run import quick_or_full
 from wire_client import Type, WireClient
 
@@ -234,6 +235,19 @@ class Followers(unittest.TestCase):
         self.assertGreater(int(git(self.clone, "rev-list", "--count", "--merges", "main")), steps)
         host.stop()
         self.fsck(host.history, self.archive, self.clone)
+
+    def test_archive_and_clone_follow_an_aged_store(self):
+        self.host = self.add_host("aged")
+        copy_aged_store(self.host.history.parent)
+        self.host.start()
+        self.host.publish()
+        run("git", "clone", f"file://{self.host.history}", self.clone)
+        for _ in range(2):
+            self.update_followers()
+            self.assertEqual(heads(self.archive), heads(self.host.history))
+            self.assertEqual(heads(self.clone, "origin/{}"), heads(self.host.history))
+        self.assertEqual(self.host.vxs("read", "/aged/day", "--at", "60d"), "120")
+        self.fsck(self.archive, self.clone)
 
     def test_late_archive_needs_shallow_update(self):
         self.host.drop_current_epoch()

@@ -1,0 +1,53 @@
+// usage: guest-relay MACHINE_DIRECTORY DOMID
+//
+// A guest for the Python tests. It creates the domain and prints its store port. It then relays
+// each request from the socket on standard input to the ring, and returns the reply. It destroys
+// the domain when the socket is closed.
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <array>
+#include <csignal>
+#include <cstdint>
+#include <cstring>
+#include <iostream>
+#include <string>
+
+#include "tests/support/fake_guest.hh"
+
+namespace {
+
+bool receive(void* data, std::size_t size) {
+  return size == 0 || ::recv(STDIN_FILENO, data, size, MSG_WAITALL) == static_cast<ssize_t>(size);
+}
+
+void relay(vxs::support::FakeGuest& guest) {
+  struct {
+    std::uint32_t type, request, transaction, size;
+  } header{};
+  while (receive(&header, sizeof header)) {
+    std::string payload(header.size, '\0');
+    if (!receive(payload.data(), payload.size())) return;
+    const auto reply = guest.call(header.type, payload, header.transaction);
+    header.type = reply.type;
+    header.size = static_cast<std::uint32_t>(reply.payload.size());
+    const std::string bytes =
+        std::string(reinterpret_cast<const char*>(&header), sizeof header) + reply.payload;
+    if (::send(STDIN_FILENO, bytes.data(), bytes.size(), 0) < 0) return;
+  }
+}
+
+}  // namespace
+
+int main(int argc, char** argv) {
+  if (argc != 3) return 2;
+  std::signal(SIGPIPE, SIG_IGN);  // the daemon may be killed at any time
+  vxs::fakexen::Machine machine(argv[1]);
+  const auto domid = static_cast<std::uint32_t>(std::stoul(argv[2]));
+  vxs::fakexen::Uuid handle{};
+  std::memcpy(handle.data(), &domid, sizeof domid);
+  std::cout << machine.create_domain(domid, handle).value().store_port << '\n' << std::flush;
+  vxs::support::FakeGuest guest(machine, domid);
+  relay(guest);
+  return machine.destroy(std::array{domid}) ? 0 : 1;
+}
