@@ -43,7 +43,7 @@ vxs_add_test(update_on_future_xen
 # The state directories of released versions stay readable.
 vxs_add_test(released_state
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/releases/run ${PROJECT_BINARY_DIR}
-  RUNS vxenstored vxs)
+  RUNS other_boot vxenstored vxs)
 
 vxs_preload_library(hang_before_ready releases/hang_before_ready.cc)
 
