@@ -18,6 +18,7 @@ function(vxs_test_cost variable test tier)
     history_power_cut_test.HistoryEpochCrashTest
     history_process_integration_test.HistoryOnSmallDisk
     history_process_integration_test.HistoryProcessTest
+    history_year
     json_schema
     kill_soak_all
     quickstart_setup

@@ -1,0 +1,119 @@
+"""Compares the answers of vxs and of stock Git with the record."""
+
+import contextlib
+import datetime
+import json
+import os
+import re
+
+from simulated_host import run
+
+VALUE = r"change-\d+"
+NAMES_GAP = re.compile(r"gap|expired|missing|deleted|set aside")
+
+
+def timestamp(time):
+    return f"{datetime.datetime(1970, 1, 1) + datetime.timedelta(microseconds=time):%Y-%m-%dT%H:%M:%S.%fZ}"
+
+
+def find_changes(repository):
+    """Returns the commit of each recorded value, according to Git. A boundary is only a tree."""
+    log = run("git", "--git-dir", repository, "log", "--all", "--min-parents=1", "-z", "--grep=change-",
+              "--format=%H%n%B").stdout
+    return {value: commit[:40] for commit in log.split("\0")
+            for value in re.findall(rf"^Request: .*?({VALUE})$", commit, re.MULTILINE)}
+
+
+class Checks:
+    def __init__(self, host, record):
+        self.host, self.record = host, record
+        self.follower = host.dir / "follower.git"
+
+    def consistently(self, *checks):
+        """Audits the history and runs the checks, again if the daemon changed the files meanwhile."""
+        while True:
+            files = self._files()
+            try:
+                commits = find_changes(self.host.history)
+                self.record.audit(commits)
+                for check in checks:
+                    check()
+                return
+            except AssertionError:
+                if files == self._files():
+                    raise
+
+    def _files(self):
+        files = {}
+        for directory, _, names in os.walk(self.host.history):
+            for name in names:
+                with contextlib.suppress(FileNotFoundError):
+                    status = os.stat(f"{directory}/{name}")
+                    files[directory, name] = status.st_ino, status.st_size
+        return files
+
+    def size(self):
+        return sum(size for _, size in self._files().values())
+
+    def problems(self):
+        status = json.loads(self.host.vxs("status", "--json", check=False).stdout)
+        return {each["problem"] for each in status["problems"] if each["severity"] != "info"}
+
+    def queries(self, change):
+        """Reads the node by revision, and by the times just before and after the change."""
+        may_be_ambiguous = self.record.may_be_ambiguous(change)
+        index = self.record.changes.index(change)
+        self._read(change, f"#{change.seq}", change.value, not change.commit, False)
+        if change.commit or not may_be_ambiguous:
+            self._read(change, timestamp(change.answered), change.value, not change.commit, may_be_ambiguous)
+        previous = self.record.changes[index - 1]
+        if change.commit and change.old_value and previous.time == previous.answered:
+            self._read(change, timestamp(change.sent), change.old_value, not previous.commit, may_be_ambiguous)
+
+    def _read(self, change, revision, expected, may_be_missing, may_be_ambiguous):
+        result = self.host.vxs("read", change.path, "--at", revision, check=False)
+        assert (result.stdout == expected + "\n" or (may_be_missing and NAMES_GAP.search(result.stderr))
+                or (may_be_ambiguous and "ambiguous" in result.stderr)), \
+            f"wrong answer at {revision}: expected {expected}, got {result.stdout + result.stderr!r} for {change}"
+
+    def log(self, first, last):
+        """Lists the changes from `first` to `last`, by revision and by time."""
+        changes = self.record.changes
+        selected = changes[changes.index(first):changes.index(last) + 1]
+        self._log(f"#{first.seq}", f"#{last.seq}", selected[1:], [])
+        if first.sent < last.answered:
+            timed = [each for each in changes if first.sent < each.answered and each.sent < last.answered]
+            self._log(timestamp(first.sent), timestamp(last.answered), timed,
+                      filter(self.record.may_be_ambiguous, changes))
+
+    def _log(self, since, until, changes, ambiguous):
+        result = self.host.vxs("log", "--since", since, "--until", until, check=False)
+        wrong = set(re.findall(rf"({VALUE})$", result.stdout, re.MULTILINE))
+        wrong ^= {each.value for each in changes if each.commit}
+        if "ambiguous" in result.stderr:
+            wrong -= {each.value for each in ambiguous}
+        assert not wrong, f"the log from {since} to {until} is wrong about {sorted(wrong)}: {result.stderr}"
+        missing = [each for each in changes if not each.commit and not self.record.may_be_ambiguous(each)]
+        assert not missing or NAMES_GAP.search(result.stdout + result.stderr), \
+            f"the log from {since} to {until} names no gap for {missing[0]}: {result.stdout}{result.stderr}"
+
+    def pins(self):
+        for name, change in self.record.pins.items():
+            if not change.deletable:
+                self._read(change, name, change.value, False, False)
+
+    def git_follows(self):
+        """Updates a mirror as docs/reference/git-format.md describes."""
+        upload_pack = f"--upload-pack={self.host.build}/tools/vxs git upload-pack"
+        if not self.follower.exists():
+            run("git", "clone", "--mirror", upload_pack, "-c", "gc.auto=0", "-c", "maintenance.auto=false",
+                "-c", "transfer.unpackLimit=1", f"file://{self.host.history}", self.follower)
+        run("git", "--git-dir", self.follower, "fetch", "--prune", "--update-shallow", upload_pack)
+        copied = find_changes(self.follower)
+        missing = [each for each in self.record.changes if each.commit and copied.get(each.value) != each.commit]
+        assert not missing, f"the mirror lacks {len(missing)} changes, from {missing[0]}"
+
+    def fsck(self):
+        self.host.vxs("fsck")
+        for repository in (self.host.history, self.follower):
+            run("git", "--git-dir", repository, "fsck", "--strict", "--no-dangling")

@@ -1,0 +1,444 @@
+"""A year in a host's life. See README.md.
+
+usage: year_test.py [--build DIR | --upgrade-from DIR] [EVENT...]
+"""
+
+import argparse
+import collections
+import contextlib
+import os
+import random
+import re
+import signal
+
+import aged_store
+from checks import Checks, timestamp
+from long_run import quick_or_full
+from record import Change, Record
+from simulated_host import BUILD, DAY, DISK_SIZE, HOUR, MIB, MINUTE, SECOND, SimulatedHost
+from wire_client import Type
+
+SEED = int(os.environ.get("VXS_SEED", 1))
+YEARS = int(os.environ.get("VXS_SIZE", 1))
+KEEP_FREE = 100 * MIB
+CRASH = re.compile(r"(Sanitizer|runtime error|exited unexpectedly|process terminated with)(?!.*signal 9).*")
+EVENTS = {}
+
+
+def event(method):
+    EVENTS[method.__name__] = method
+    return method
+
+
+class Year:
+    def __init__(self, host, seed):
+        self.host, self.record = host, Record()
+        self.checks = Checks(host, self.record)
+        # Choices that depend on the daemon's timing have their own generator, so that a seed always
+        # gives the same events.
+        self.random, self.sampler = random.Random(seed), random.Random(seed)
+        self.values = {}  # of the recorded nodes, in this boot
+        self.clock_error = 0
+        self.outage = None  # why the history is not being written
+        self.checked = 0  # the number of changes at the previous checkpoint
+        host.configure(keep_free=f"{KEEP_FREE // MIB}MiB", guest_burst="256KiB")
+        self.set_limits(days=0, mib=96)
+
+    # Steps
+
+    def now(self):
+        return self.host.now() - self.clock_error
+
+    def change(self, guest=None):
+        path = f"{guest.home}/data/report" if guest else "/year/node"
+        value, sent = f"change-{len(self.record.changes)}", self.host.now()
+        (guest or self.host.client).call(Type.WRITE, path, value)
+        answered = self.host.now()
+        change = Change(path, value, self.values.get(path), self.host.status()["seq"], sent, answered,
+                        answered - self.clock_error, self.record.bytes, self.outage)
+        self.values[path] = value
+        self.record.changes.append(change)
+        return change
+
+    def write_noise(self, client, path, size):
+        """Uses enough nodes that a squashed commit keeps every value."""
+        for number in range(size // 2000):
+            client.call(Type.WRITE, f"{path}/{number % 64}", self.random.randbytes(2000).decode("latin-1"))
+        client.call(Type.RM, path)
+
+    def overrun_journal(self):
+        """Makes the journal discard the changes that it holds during an outage."""
+        self.record.bytes += 2 * MIB
+        for _ in range(2500):
+            self.host.write("/year/noise", "x" * 4000)
+
+    def settle(self):
+        self.host.status() if self.outage else self.host.sync()
+        # The margin covers the time that passes while the test waits for the daemon.
+        self.record.apply_limits(self.now() + HOUR)
+
+    def idle(self, duration):
+        self.settle()
+        self.host.advance(duration)
+        self.settle()
+
+    def work(self, steps, interval):
+        for _ in range(steps):
+            self.change()
+            self.idle(self.random.randrange(interval // 2, interval))
+
+    def audit(self, *checks):
+        self.settle()
+        self.checks.consistently(*checks)
+
+    def boot(self):
+        self.values.clear()
+        self.host.advance(3 * MINUTE)
+        self.host.boot()
+
+    def set_limits(self, days, mib):
+        self.record.max_age, self.record.max_size = days * DAY, mib * MIB
+        self.host.configure(max_age=f"{days}d" if days else "0", max_size=f"{mib}MiB")
+
+    def set_clock_error(self, error, at_boot=False):
+        self.settle()
+        if at_boot:
+            self.host.shut_down()
+        self.host.step_clock(error - self.clock_error)
+        self.clock_error = error
+        if at_boot:
+            self.boot()
+
+    def need_max_age(self):
+        self.set_limits(self.record.max_age // DAY or 30, self.record.max_size // MIB)
+
+    def leak_secret(self):
+        """Writes a short-lived secret, and returns a function that redacts it."""
+        name = f"leak-{self.change().seq}"
+        self.host.write(f"/year/{name}", f"value-of-{name}")
+        self.host.client.call(Type.RM, f"/year/{name}")
+        time = self.change().time
+
+        def check():
+            assert f"value-of-{name}" not in self.host.git("log", "--all", "--format=%B"), "the secret remains"
+
+        def redact():
+            self.record.allow_loss(time, "redaction")
+            self.host.vxs("redact", "--yes", f"/year/{name}")
+            self.audit(check)
+        return redact
+
+    @contextlib.contextmanager
+    def full_disk(self):
+        """Another program fills the disk, slowly enough that deleting history would make room."""
+        self.audit()
+        self.outage = "low disk space"
+        size = self.checks.size()
+        for free in (KEEP_FREE + size, KEEP_FREE - size // 4, KEEP_FREE - size // 2, MIB):
+            self.host.set_free_space(free)
+            change = self.change()
+            self.host.wait_for(lambda status: status["history_seq"] >= change.seq
+                               or status["history_state"] == "suspended", "the history reacts")
+        self.audit()
+        assert "history-not-written" in self.checks.problems(), "a pause raises no alert"
+        yield
+        lag = self.host.status()["history_lag_records"]
+        assert lag < 1000, f"the history claims to be {lag} records behind"
+        self.host.set_free_space(DISK_SIZE)
+        self.outage = None
+        self.settle()
+
+    def await_expiry(self):
+        """REQUIRES: a day of uptime since the last jump of the clock."""
+        def is_within_limits(_):
+            self.audit()
+            return not self.record.overdue(now) and self.checks.size() <= self.record.max_size
+
+        now = self.now()
+        try:
+            self.host.wait_for(is_within_limits, "the history is within its limits")
+        except AssertionError as error:
+            error.add_note(f"{self.checks.size()} bytes; beyond max-age: {self.record.overdue(now)[:3]}")
+            raise
+
+    # Events
+
+    @event
+    def quiet_month(self):
+        self.work(8, 6 * DAY)
+
+    @event
+    def idle_weeks(self):
+        for _ in range(self.random.randint(2, 6)):
+            self.idle(7 * DAY)
+
+    @event
+    def busy_month(self):
+        for _ in range(quick_or_full(6, 20)):
+            self.change(self.host.start_vm(f"vm{self.host.last_domid + 1}"))
+            self.change(self.random.choice(self.host.guests))
+            if len(self.host.guests) > 3:
+                self.host.destroy_vm(self.random.choice(self.host.guests))
+            self.work(1, quick_or_full(6, 2) * DAY)
+
+    @event
+    def runaway_script(self):
+        """Reaches max-size, except in a quick run."""
+        for _ in range(quick_or_full(1, self.random.randint(60, 90))):
+            self.record.bytes += MIB
+            self.write_noise(self.host.client, "/year/noise", MIB)
+            self.work(1, HOUR)
+        self.audit()
+        self.set_limits(self.record.max_age // DAY, 64)
+
+    @event
+    def guest_over_quota(self):
+        guest = self.host.start_vm("chatty")
+        self.record.bytes += MIB // 2
+        self.write_noise(guest, "data/noise", MIB // 2)
+        self.host.wait_for(lambda status: guest.domid in status["history_over_quota_domains"], "it is over quota")
+        self.change()
+        guest.call(Type.WRITE, "data/deferred", "x" * 2000)
+        change = self.change()
+        victim = self.host.start_vm("victim", connects=False)
+        self.work(2, 2 * MINUTE)
+        self.random.choice([self.crash, self.settle, self.settle])()
+        self.idle(DAY)
+        self.host.destroy_vm(guest)
+
+        def check():
+            self.checks.queries(change)
+            result = self.host.vxs("why", "victim", check=False)
+            assert result.returncode == 1 and "vif0" in result.stdout, f"wrong diagnosis: {result}"
+        self.audit(check)
+        self.host.destroy_vm(victim)
+
+    @event
+    def crash(self):
+        for process in self.random.sample(["pid", "history_pid"], 2):
+            self.settle()
+            pid = self.host.status()[process]
+            self.change()
+            os.kill(pid, signal.SIGKILL)
+            self.change()
+            self.host.wait_for(lambda status: status.get(process) not in (None, pid), "the process is replaced")
+
+    @event
+    def reboot(self):
+        self.change()
+        self.settle()
+        self.host.shut_down()
+        self.host.advance(self.random.choice([0, HOUR, 3 * DAY]))
+        self.boot()
+
+    @event
+    def power_cut(self):
+        first = self.change()
+        self.settle()
+        os.kill(self.host.status()["history_pid"], signal.SIGSTOP)
+        self.outage = "power cut"
+        self.change()
+        self.host.cut_power()
+        self.outage = None
+        self.boot()
+        last = self.change()
+        self.audit(lambda: self.checks.log(first, last))
+
+    def wrong_clock(self, error):
+        self.need_max_age()
+        self.set_clock_error(error, at_boot=self.random.random() < 0.5)
+        self.work(2, 5 * HOUR)
+        self.random.choice([self.crash, self.settle])()
+        self.work(2, 5 * HOUR)
+        self.set_clock_error(0, at_boot=self.random.random() < 0.3)
+        change = self.change()
+        self.work(2, HOUR)
+        self.audit(lambda: self.checks.queries(change))
+
+    @event
+    def clock_ahead(self):
+        self.wrong_clock(self.random.choice([3, 45, 400, 4000]) * DAY)
+
+    @event
+    def clock_behind(self):
+        self.wrong_clock(-self.random.choice([3, 45, 400, 9000]) * DAY)
+
+    @event
+    def repeated_hour(self):
+        repeated = self.change().answered + 10 * MINUTE
+        self.work(3, 20 * MINUTE)
+        self.change()
+        self.set_clock_error(-HOUR)
+        self.work(9, 20 * MINUTE)
+        self.set_clock_error(0)
+
+        def check():
+            result = self.host.vxs("read", "/year/node", "--at", timestamp(repeated), check=False)
+            assert "ambiguous" in result.stderr, f"a time that occurred twice is not reported: {result}"
+        self.audit(check)
+
+    @event
+    def clock_stays_ahead(self):
+        self.need_max_age()
+        self.set_clock_error(self.random.randint(2, 25) * DAY, at_boot=self.random.random() < 0.5)
+        self.idle(22 * HOUR)
+        self.audit()
+        self.clock_error = 0
+
+    @event
+    def disk_fills(self):
+        redact = self.leak_secret()
+        self.work(2, self.random.choice([HOUR, 10 * DAY]))
+        with self.full_disk():
+            self.work(3, 5 * DAY)
+            self.new_limits()
+            self.await_expiry()
+            if self.random.random() < 0.5:
+                redact()
+
+    @event
+    def reboot_with_full_disk(self):
+        first = self.change()
+        with self.full_disk():
+            self.reboot()
+            self.work(2, HOUR)
+        last = self.change()
+        self.audit(lambda: self.checks.log(first, last))
+
+    @event
+    def new_limits(self):
+        self.set_limits(self.random.choice([0, 10, 30, 30, 90, 200]), self.random.choice([64, 96]))
+
+    @event
+    def redaction(self):
+        redact = self.leak_secret()
+        self.work(self.random.choice([0, 1, 5]), 5 * DAY)
+        redact()
+
+    @event
+    def pin(self):
+        if len(self.record.pins) == 2:
+            self.unpin()
+        change = self.sampler.choice(self.record.protected())
+        name = f"pin-{len(self.record.changes)}"
+        self.host.vxs("pin", "add", name, f"#{change.seq}")
+        self.record.pins[name] = change
+
+    @event
+    def unpin(self):
+        for name in list(self.record.pins)[:1]:
+            self.host.vxs("pin", "rm", name, check=not self.record.pins.pop(name).deletable)
+
+    @event
+    def damaged_pack(self):
+        change = self.sampler.choice([each for each in self.record.protected() if each.time > self.record.upgraded_at])
+        self.host.shut_down()
+        packs = collections.defaultdict(list)  # by epoch; the next one may start with a copy of the commit
+        for index in self.host.history.glob("objects/pack/*.idx"):
+            if bytes.fromhex(change.commit) in index.read_bytes():
+                packs[int(index.name.split("-")[1])].append(index.with_suffix(".pack"))
+        for pack in packs[min(packs)]:
+            os.truncate(pack, pack.stat().st_size // 2)
+        self.record.allow_loss(change.time, "damage")
+        self.boot()
+        self.settle()
+        self.host.vxs("fsck", "--repair", check=False)
+        self.audit()
+        assert "damage" in self.host.vxs("status", "--history", check=False).stdout, "the damage is not listed"
+        assert self.checks.problems() & {"history-damaged", "history-gap"}, "damage raises no alert"
+
+    @event
+    def disable_and_enable(self):
+        problems = self.checks.problems()
+        self.host.configure(enabled=False)
+        self.outage = "disabled"
+        self.work(2, DAY)
+        self.random.choice([self.reboot, self.overrun_journal])()
+        self.host.configure(enabled=True)
+        self.outage = None
+        self.settle()
+        raised = {code for code in self.checks.problems() - problems if code.startswith("history-")}
+        assert not raised, f"a deliberate gap raises {raised}"
+
+    # The year
+
+    def checkpoint(self):
+        self.change()
+        self.idle(DAY + HOUR)
+        self.change()
+        self.await_expiry()
+        changes, count = self.record.changes, quick_or_full(1, 3)
+        recent, self.checked = changes[self.checked:], len(changes)
+        samples = self.sampler.choices(recent, k=count) + self.sampler.choices(changes, k=count)
+        samples += [each for each in recent if each.unrecorded][:count]
+        first, last = sorted(self.sampler.sample(changes, 2), key=changes.index)
+        self.audit(*(lambda each=each: self.checks.queries(each) for each in samples),
+                   lambda: self.checks.log(first, last), self.checks.pins, self.checks.git_follows)
+
+    def upgrade(self):
+        """Ages the host with the old release, and live-updates it to this build."""
+        aged_store.age(self.host)
+        self.set_limits(days=0, mib=96)
+        self.record.bytes += self.checks.size()
+        self.work(12, 6 * DAY)
+        self.audit(self.checks.git_follows)
+        commits = set(self.host.git("rev-list", "--all").split())
+        self.host.build, self.record.upgraded_at = BUILD, self.now()
+        self.host.client.call(Type.CONTROL, "live-update", "-f", BUILD / "daemon/vxenstored")
+        assert self.host.client.call(Type.CONTROL, "live-update", "-s") == "OK"
+        for step in (self.checkpoint, self.reboot, self.quiet_month):
+            step()
+
+        def check():
+            lost = commits - set(self.host.git("rev-list", "--all").split())
+            assert not lost, f"the upgrade lost {len(lost)} of {len(commits)} commits"
+        self.audit(check, self.checks.fsck)
+        print(f"  all {len(commits)} commits of the old release remain")
+        self.host.vxs("pin", "rm", "aged")
+        self.set_limits(days=45, mib=96)
+
+    def schedule(self):
+        """Yields every event once, and then random ones until the year is over."""
+        end = self.now() + 365 * DAY
+        yield "quiet_month"
+        yield from self.random.sample(list(EVENTS), len(EVENTS))
+        while self.now() < end:
+            yield self.random.choice(quick_or_full(["quiet_month"], [*filter("runaway_script".__ne__, EVENTS)]))
+
+    def live(self, names):
+        self.checkpoint()
+        for number, name in enumerate(names or self.schedule(), 1):
+            print(f"  {timestamp(self.now())} change-{len(self.record.changes)}: {name}", flush=True)
+            EVENTS[name](self)
+            self.checkpoint()
+            if number % 10 == 0:
+                self.audit(self.checks.fsck)
+        changes = self.record.changes
+        self.audit(self.checks.fsck, lambda: self.checks.log(changes[0], changes[-1]))
+        crash = CRASH.search(self.host.log())
+        assert not crash, crash[0]
+        print(" ", dict(collections.Counter("kept" if each.commit else each.unrecorded or each.deletable
+                                            for each in changes)))
+
+
+def main():
+    parser = argparse.ArgumentParser(description="Check the history during a year in a host's life.")
+    builds = parser.add_mutually_exclusive_group()
+    builds.add_argument("--build", metavar="DIR", default=BUILD, help="test the daemon and vxs of another build")
+    builds.add_argument("--upgrade-from", metavar="DIR", help="start with a store that this build has aged")
+    parser.add_argument("events", nargs="*", metavar="EVENT", help="run only these: " + ", ".join(EVENTS))
+    args = parser.parse_args()
+    for seed in range(SEED, SEED + YEARS):
+        print(f"VXS_SEED={seed}")
+        with SimulatedHost(args.upgrade_from or args.build) as host:
+            year = Year(host, seed)
+            try:
+                year.upgrade() if args.upgrade_from else host.boot()
+                year.live(args.events)
+            except Exception:
+                print(*host.log().splitlines()[-25:], host.vxs("status", "--history", check=False).stdout, sep="\n")
+                raise
+
+
+if __name__ == "__main__":
+    main()
