@@ -24,7 +24,7 @@ def age(host):
     host.configure(max_age="100d")
     host.boot()
     for day in range(0, DAYS + 1, 5):
-        host.advance(start + day * DAY - host.now())
+        host.advance(max(0, start + day * DAY - host.now()))
         if day % 50 == 45:
             host.shut_down()
             host.boot()

@@ -30,6 +30,7 @@ struct FakeClock {
   std::atomic<std::int64_t> uptime_offset_us;   // added to CLOCK_BOOTTIME
   std::atomic<std::uint64_t> disk_total_bytes;  // only reported by statvfs(), and not enforced
   std::atomic<std::uint64_t> disk_free_bytes;
+  std::atomic<std::int64_t> elapsed_us;  // added to both clocks
 };
 
 const FakeClock* fake_clock = nullptr;
@@ -47,14 +48,26 @@ bool monotonic_is_uptime = false;
       program != nullptr && std::strcmp(program, program_invocation_short_name) == 0;
 }
 
+/// The history process reads the uptime and then the time of day. Days must not pass between the
+/// two.
+std::int64_t elapsed_us(clockid_t clock) {
+  static thread_local clockid_t previous = CLOCK_REALTIME;
+  static thread_local std::int64_t elapsed = 0;
+  const bool is_pair = monotonic_is_uptime && previous == CLOCK_BOOTTIME && clock == CLOCK_REALTIME;
+  if (!is_pair && fake_clock != nullptr) elapsed = fake_clock->elapsed_us;
+  previous = clock;
+  return elapsed;
+}
+
 }  // namespace
 
 extern "C" int clock_gettime(clockid_t clock, timespec* now) noexcept {
+  const std::int64_t elapsed = elapsed_us(clock);
   if (clock == CLOCK_MONOTONIC && monotonic_is_uptime) clock = CLOCK_BOOTTIME;
   if (::syscall(SYS_clock_gettime, clock, now) != 0) return -1;
   if (fake_clock == nullptr || (clock != CLOCK_REALTIME && clock != CLOCK_BOOTTIME)) return 0;
   const std::int64_t us =
-      now->tv_sec * 1'000'000 + now->tv_nsec / 1000 +
+      now->tv_sec * 1'000'000 + now->tv_nsec / 1000 + elapsed +
       (clock == CLOCK_REALTIME ? fake_clock->wall_offset_us : fake_clock->uptime_offset_us);
   *now = {.tv_sec = us / 1'000'000, .tv_nsec = us % 1'000'000 * 1000 + now->tv_nsec % 1000};
   return 0;

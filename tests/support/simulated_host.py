@@ -25,7 +25,7 @@ MINUTE, HOUR, DAY = 60 * SECOND, 3600 * SECOND, 86400 * SECOND
 MIB = 1 << 20
 DISK_SIZE = 4096 * MIB
 STORE_GFN = 0xFEFFC  # kStoreGfn in fakexen/machine.hh
-WALL_OFFSET, UPTIME_OFFSET, DISK_TOTAL, DISK_FREE = range(4)  # FakeClock in other_boot.cc
+WALL_OFFSET, UPTIME_OFFSET, DISK_TOTAL, DISK_FREE, ELAPSED = range(5)  # FakeClock in other_boot.cc
 ENVIRONMENT = {name: value for name, value in os.environ.items()
                if not re.match(r"XENSTORED_|VXS_|GIT_|LC_|NOTIFY_SOCKET$", name)} | {
     "TZ": "UTC0", "GIT_CONFIG_GLOBAL": "/dev/null", "GIT_CONFIG_NOSYSTEM": "1", "GIT_DEFAULT_REF_FORMAT": "files"}
@@ -105,14 +105,11 @@ class SimulatedHost(contextlib.AbstractContextManager):
     # The clock and the disk
 
     def now(self):
-        return time.time_ns() // 1000 + self._clock[WALL_OFFSET]
+        return time.time_ns() // 1000 + self._clock[WALL_OFFSET] + self._clock[ELAPSED]
 
     def advance(self, duration):
         """Lets time pass. Call sync() first, unless the history is meant to lag by that much."""
-        # The two clocks cannot change together, so each step is too small to look like a jump.
-        for done in range(0, duration, HOUR):
-            for clock in (UPTIME_OFFSET, WALL_OFFSET):
-                self._clock[clock] += min(HOUR, duration - done)
+        self._clock[ELAPSED] += duration
 
     def step_clock(self, duration):
         """Changes the wall clock, but not the uptime."""
@@ -125,7 +122,8 @@ class SimulatedHost(contextlib.AbstractContextManager):
 
     def boot(self):
         (self.dir / "boot-id").write_text(f"{uuid.uuid4()}\n")
-        self._clock[UPTIME_OFFSET] = 20 * SECOND - time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1000
+        uptime = time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1000 + self._clock[ELAPSED]
+        self._clock[UPTIME_OFFSET] = 20 * SECOND - uptime
         (self.run_dir / "machine").mkdir(parents=True)
         with open(self.dir / "log", "a") as log:
             self.supervisor = subprocess.Popen(

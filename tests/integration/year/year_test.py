@@ -15,7 +15,7 @@ import aged_store
 from checks import Checks, timestamp
 from long_run import quick_or_full
 from record import Change, Record
-from simulated_host import BUILD, DAY, DISK_SIZE, HOUR, MIB, MINUTE, SECOND, SimulatedHost
+from simulated_host import BUILD, DAY, DISK_SIZE, HOUR, MIB, MINUTE, SimulatedHost
 from wire_client import Type
 
 SEED = int(os.environ.get("VXS_SEED", 1))
