@@ -79,7 +79,7 @@ class BoundaryTest(unittest.TestCase):
             self.assertIn(self.vxs(*command.split())[-1:], ([], [expired]), command)
         self.assertTrue(self.vxs("ls", "--at", seq, "/local"))
         self.assertEqual(self.vxs("show", seq) + self.vxs("ls", "--at", seq - 1, "/"), [])
-        for query in (["diff", seq], ["show"], ["log", "--failed"], ["log", "--vm", "vm02"],
+        for query in (["diff", seq], ["show", "HEAD"], ["log", "--failed"], ["log", "--vm", "vm02"],
                       ["diff", "--starts", "vm01", "vm02"]):
             self.vxs(*query)
         for vm in self.vxs("vms")[-2:-1]:

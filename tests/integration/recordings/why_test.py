@@ -96,7 +96,9 @@ class RecordingsTest(unittest.TestCase):
         VALIDATOR.validate(diagnosis)
         text = self.vxs("why", vm, *options)
         self.assertEqual([result.returncode, text.returncode], [EXIT_STATUS[diagnosis["verdict"]]] * 2)
-        self.assertLessEqual(max(map(len, text.stdout.splitlines())), 80, text.stdout)
+        # A command is never wrapped, because it could not be pasted.
+        prose = re.sub(r"(?m)^ *'vxs [^'\n]*'[,.]?$", "", text.stdout)
+        self.assertLessEqual(max(map(len, prose.splitlines())), 80, text.stdout)
         verdict = " ".join(text.stdout.split("\n\n")[0].split())
         self.assertTrue(verdict.endswith(f"(dom{diagnosis['domid']}) {diagnosis['summary']}"), text.stdout)
         if diagnosis["cause"]:

@@ -168,8 +168,10 @@ Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
     return tl::unexpected(health.daemon.error());
   }
   const client::Status* const daemon = health.daemon ? &*health.daemon : nullptr;
+  std::error_code ignored;  // In another mount namespace, the daemon's path may not exist.
   if (daemon != nullptr && daemon->state_dir && !common.state_dir.empty() &&
-      !health.is_state_dir_hung && !is_same_directory(*daemon->state_dir, location.state_dir)) {
+      !health.is_state_dir_hung && std::filesystem::exists(*daemon->state_dir, ignored) &&
+      !is_same_directory(*daemon->state_dir, location.state_dir)) {
     return invalid("cannot use --state-dir: the running daemon uses " + *daemon->state_dir,
                    "to inspect a copy, select its history with -R");
   }

@@ -272,7 +272,7 @@ TEST(VxsInDom0, NamesXenstoreDomain) {
     std::ofstream(run.path() + "/xen/xenstored.pid") << pid_file;
     return run_vxs(arguments, {{"XENSTORED_RUNDIR", run.path() + "/xenstored"}}).err;
   };
-  const auto names_domain = HasSubstr("Xenstore runs in domain 3.");
+  const auto names_domain = HasSubstr("Xenstore runs in domain 3\n");
   for (const char* command : {"status", "log", "quota"}) {
     EXPECT_THAT(errors("domid:3\n", {command}), names_domain) << command;
   }
