@@ -166,7 +166,7 @@ Result<void> EpochSet::set_start(const EpochBoundary& start) {
   return apply();
 }
 
-Result<void> EpochSet::drop(const std::set<EpochNumber>& numbers) {
+Result<void> EpochSet::drop(const std::set<EpochNumber>& numbers, LossCause /*cause*/) {
   if (VXS_TRY(needs_adoption()))
     return io_error("cannot expire history: another program has moved its objects");
   std::erase_if(epochs_, [&numbers, newest = current().number](const Epoch& epoch) {

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "store/history/format/epochs.hh"
+#include "store/history/format/loss_cause.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/retention/pack_compactor.hh"
@@ -58,9 +59,10 @@ class EpochSet {
   /// its first pack and updating the branches.
   [[nodiscard]] Result<void> set_start(const EpochBoundary& start);
 
-  /// Deletes epochs, and the refs that point into them. Ignores the current epoch.
-  [[nodiscard]] Result<void> drop(const std::set<EpochNumber>& numbers);
-  /// Like drop(), but keeps their packs in kDamagedDirectory until they are dropped.
+  /// Deletes epochs, and the refs that point into them. Ignores the current epoch. Records and logs
+  /// the period with its cause.
+  [[nodiscard]] Result<void> drop(const std::set<EpochNumber>& numbers, LossCause cause);
+  /// Like drop() with kDamage, but keeps their packs in kDamagedDirectory until they are dropped.
   [[nodiscard]] Result<void> set_aside(const std::set<EpochNumber>& numbers);
 
  private:

@@ -183,7 +183,7 @@ Result<void> Retention::expire(std::int64_t now_us, std::uint64_t incoming) {
 Result<void> Retention::drop(const std::set<EpochNumber>& numbers) {
   // This comes first, because it makes room for the new boundary even on a full disk.
   for (const EpochNumber number : numbers) VXS_TRY(indexer_.drop_epoch(number));
-  VXS_TRY(epochs_.drop(numbers));
+  VXS_TRY(epochs_.drop(numbers, LossCause::kUnknown));
   // A pin on a boundary survives in the next epoch.
   const bool had_pins =
       std::ranges::any_of(numbers, [this](EpochNumber number) { return pinned_.contains(number); });
