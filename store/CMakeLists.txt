@@ -108,12 +108,14 @@ vxs_library(vxs_history
     history/git/repository_files.cc
     history/git/tree_copy.cc
     history/git/tree_object.cc
+    history/format/age_clock.cc
     history/format/change_description.cc
     history/format/commit_message.cc
     history/format/credential_names.cc
     history/format/damage_report.cc
     history/format/domain_file.cc
     history/format/epochs.cc
+    history/format/expiry.cc
     history/format/git_path.cc
     history/format/history_source.cc
     history/format/last_gap.cc

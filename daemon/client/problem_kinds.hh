@@ -70,6 +70,7 @@ inline constexpr std::array kProblemKinds{
     ProblemKind{"etcd-endpoint-conflict", Severity::kWarning},
     ProblemKind{"lock-saved", Severity::kInfo},
     ProblemKind{"history-disabled", Severity::kInfo},
+    ProblemKind{"history-expiry-delayed", Severity::kInfo},
     ProblemKind{"history-quota-exceeded", Severity::kInfo},
     ProblemKind{"guest-quota-exceeded", Severity::kInfo},
 };

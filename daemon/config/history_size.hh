@@ -14,7 +14,9 @@ namespace vxs::config {
 [[nodiscard]] inline std::uint64_t history_max_bytes(KeepFree max_size, bool in_memory,
                                                      const DiskSpace& space) noexcept {
   constexpr std::uint64_t kMinBytes = std::uint64_t{64} << 20U;
-  const std::uint64_t configured = max_size.bytes(space);
+  // A plain size applies even if the disk is smaller, because a full disk must not delete history.
+  const std::uint64_t configured =
+      max_size.percent >= 100 ? std::uint64_t{max_size.mib} << 20U : max_size.bytes(space);
   const std::uint64_t bytes = configured == 0 ? 0 : std::max(configured, kMinBytes);
   if (!in_memory) return bytes;
   // The size of ramfs, and of a tmpfs without a limit, is reported as 0.

@@ -97,7 +97,7 @@ std::optional<bool> parse_on_off(std::string_view text) noexcept {
 }
 
 std::optional<KeepFree> parse_space_limit(std::string_view spec) {
-  constexpr std::uint32_t kMaxPercent = 50;  // history resumes when twice keep-free is available
+  constexpr std::uint32_t kMaxPercent = 50;
   KeepFree limit{.percent = kNoPercentLimit, .mib = kNoSizeLimit};
   // The size may contain a space, so split off the percentage, which is first or last.
   std::string_view size = spec;

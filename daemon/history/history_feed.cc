@@ -29,7 +29,7 @@ std::function<history::Snapshot()> snapshot_source(Server& server,
 
 HistoryFeed::HistoryFeed(Dependencies deps, std::optional<history::HistoryStartInfo> start,
                          std::optional<history::Snapshot> imported)
-    : config_(deps.config), server_(deps.server), journal_(deps.journal) {
+    : config_(deps.config), server_(deps.server), journal_(deps.journal), overflow_(deps.overflow) {
   if (!start) {
     journal_.history_done(~Seq{0});  // old segments are not needed for the history
     return;
@@ -95,9 +95,7 @@ void HistoryFeed::relieve_backlog() {
 }
 
 void HistoryFeed::release_checkpointed_records(Seq seq) {
-  if (!process_ || process_->status().state == history::HistoryProcess::State::kSuspended) {
-    return journal_.history_done(seq);
-  }
+  if (!process_) return journal_.history_done(seq);
   // A lagging history must never make writes fail, so records that it has not consumed in time are
   // discarded and become a single gap commit. The threshold for discarding is higher while the
   // history is making progress, because guests are then throttled to wait for it and only other
@@ -105,7 +103,10 @@ void HistoryFeed::release_checkpointed_records(Seq seq) {
   const std::uint64_t max_bytes = config_.journal_max_bytes;
   const bool low_on_space =
       journal_.bytes() > (process_->is_progressing() ? max_bytes / 8 * 7 : max_bytes / 2);
-  if (low_on_space && process_->durable_seq() < seq) {
+  if (process_->status().state == history::HistoryProcess::State::kSuspended) {
+    // The journal may be on the same full disk.
+    if (low_on_space || journal_.failing() || overflow_.bytes() != 0) journal_.history_done(seq);
+  } else if (low_on_space && process_->durable_seq() < seq) {
     spdlog::error(
         "history is lagging (at #{} of #{}) and the journal is close to journal-max-size: "
         "discarding records up to #{}; the history will show a gap commit",

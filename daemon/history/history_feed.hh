@@ -59,6 +59,7 @@ class HistoryFeed {
   const config::Config& config_;
   Server& server_;
   store::Journal& journal_;
+  const store::OverflowEnv& overflow_;
   std::optional<history::HistoryProcess> process_;
   /// The journal's position at the last update().
   Seq batch_start_seq_ = 0;

@@ -303,9 +303,7 @@ void HistoryProcess::handle_progress(const pb::Progress& progress) {
     deps_.on_durable(std::min(durable_seq(), deps_.journal.last_seq()));
   }
   if (progress.state() == pb::Progress::STATE_SUSPENDED) {
-    if (std::exchange(status_.state, State::kSuspended) != State::kSuspended) {
-      deps_.on_durable(deps_.journal.durable_seq());
-    }
+    status_.state = State::kSuspended;
   } else if (failures_ < kCrashingAfterFailures || !is_lagging()) {
     status_.state =
         progress.state() == pb::Progress::STATE_WRITING ? State::kWriting : State::kFailing;

@@ -66,7 +66,7 @@ class HistoryProcess {
     /// HistoryStartInfo::imported_seq instead.
     std::function<Snapshot()> take_snapshot;
     /// Reports that the history no longer needs the journal records up to this sequence number,
-    /// because they are in the repository or there is no disk space for them.
+    /// because they are in the repository.
     std::function<void(Seq)> on_durable;
     /// The process is killed if it is silent for this long although it has records to write. It
     /// counts as stalled after half of this time; a single fsync can take 12 s on a busy disk.
@@ -77,11 +77,9 @@ class HistoryProcess {
 
   enum class State : std::uint8_t {
     kWriting,
-    kFailing,  ///< The repository cannot be written, or the process cannot be started.
-    /// Disk space is low. The journal need not retain records: a single gap commit covers them once
-    /// space is available again.
-    kSuspended,
-    kCrashing,  ///< The process keeps terminating.
+    kFailing,    ///< The repository cannot be written, or the process cannot be started.
+    kSuspended,  ///< Disk space is low.
+    kCrashing,   ///< The process keeps terminating.
   };
   /// The last report of the process.
   struct Status {

@@ -149,12 +149,11 @@ TEST_F(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
   Neighbour neighbour(dir_.path() + "/disk/neighbour");
   const auto deadline = Clock::now() + kFloodTimeout;
   const auto baseline = p99_write_latency();
-  while (count_in_log("deleting the oldest changes") == 0) {
+  while (count_in_log("history suspended") == 0) {
     ASSERT_LT(Clock::now(), deadline) << daemon_->output();
     for (int i = 0; i < 500; ++i) (void)write();
   }
-  for (int i = 0; i < 5000; ++i) (void)write();
-  EXPECT_EQ(count_in_log("history suspended"), 0U) << daemon_->output();
+  EXPECT_FALSE(std::filesystem::exists(daemon_->history_dir() + "/shallow")) << "nothing expires";
   while (history_state() != "suspended") {
     ASSERT_LT(Clock::now(), deadline) << daemon_->output();
     take_freed_space();

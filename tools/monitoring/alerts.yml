@@ -227,7 +227,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Low disk space for the Xenstore history on {{ $labels.instance }}
-          description: Free space on that filesystem, or the history will be shortened or suspended.
+          description: Free some space or lower max-size, or the history will be suspended.
 
       - alert: XenstoreHistoryLagging
         expr: vxenstored_problem{problem="history-lagging"} == 1
@@ -406,6 +406,13 @@ groups:
         annotations:
           summary: The Xenstore history on {{ $labels.instance }} is disabled
           description: Changes are not recorded, because the configuration disables the history.
+
+      - alert: XenstoreHistoryExpiryDelayed
+        expr: vxenstored_problem{problem="history-expiry-delayed"} == 1
+        labels: {severity: info}
+        annotations:
+          summary: The Xenstore history on {{ $labels.instance }} may outlive max-age
+          description: The clock has jumped, or an epoch is unusually long. See `vxs status`.
 
       - alert: XenstoreHistoryQuotaExceeded
         expr: vxenstored_problem{problem="history-quota-exceeded"} == 1

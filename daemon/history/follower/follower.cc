@@ -33,7 +33,11 @@ constexpr std::chrono::milliseconds kBusyPause = 20ms;
 constexpr std::chrono::milliseconds kRetryPause = 2s;
 constexpr std::chrono::milliseconds kAggregateCheckInterval = 10s;
 /// Opening a writer verifies packs, which is too expensive to repeat after every kRetryPause.
-constexpr std::chrono::milliseconds kSuspendedExpiryInterval = 60s;
+constexpr std::chrono::milliseconds kSuspendedRetryPause = 60s;
+/// Enough for the list of epochs and, on most hosts, a copy of the tree.
+constexpr std::uint64_t kSpareFileBytes = 1U << 20U;
+/// Two full packs, so that the history makes progress when it resumes.
+constexpr std::uint64_t kResumeMarginBytes = 4U << 20U;
 /// Further repairs without a successful write count as a failure.
 constexpr unsigned kMaxImmediateRepairs = 3;
 constexpr int kRecordsPerBatch = 512;
@@ -130,7 +134,6 @@ Follower::Follower(DaemonLink& daemon, const pb::Task& task, Descriptor state_di
       resync_from_(task.follow().resync_from()) {
   options_.stopping = &stopping_;
   options_.expiry_env = env_.get();
-  options_.spare_bytes = [this] { return spare_bytes(); };
   progress_.set_user(confinement::User::current().name);
   keep_free_env_.reserve(
       [this] { return shares_file_system_with_journal_ ? daemon_.state().journal_reserve() : 0; });
@@ -143,6 +146,10 @@ void Follower::run() {
   while (!run_writer() && !is_directory_replaced()) {
     aggregate_snapshot_.reset();
     if (std::exchange(reopen_immediately_, false)) continue;
+    if (awaits_space_) {
+      if (!wait_for_space()) return;
+      continue;
+    }
     sent_progress_.clear();  // Always report, so that the daemon does not assume a hang.
     send_progress();
     if (!sleep(kRetryPause)) return;
@@ -160,11 +167,13 @@ Result<void> Follower::acquire_directory() {
   const pb::Follow& follow = task_.follow();
   const DiskSpace space = env_->space(options_.repository);
   progress_.set_file_system_bytes(space.total);
+  const std::uint64_t disk_size = store::file_system_size(*env_, options_.repository);
   options_.max_size = config::history_max_bytes(
       {.percent = follow.max_size_percent(), .mib = follow.max_size_mib()}, follow.in_memory(),
-      space);
-  options_.guest_burst_bytes =
-      config::guest_quota_bytes(follow.guest_burst_bytes(), options_.max_size);
+      {.total = disk_size});
+  options_.guest_burst_bytes = config::guest_quota_bytes(
+      follow.guest_burst_bytes(),
+      disk_size == 0 ? options_.max_size : std::min(options_.max_size, disk_size));
   options_.guest_bytes_per_day = options_.guest_burst_bytes;
   shares_file_system_with_journal_ =
       on_same_file_system(options_.repository, follow.journal_directory());
@@ -221,18 +230,24 @@ bool Follower::has_command() const {
   return daemon_.state().command().id() > progress_.command_id();
 }
 
-bool Follower::execute_command(store::HistoryWriter& writer) {
+Result<bool> Follower::execute_command(store::HistoryWriter& writer) {
   if (!has_command() || writer.needs_snapshot()) return false;
   update_redaction_rules(writer);
   const pb::Command& command = daemon_.state().command();
   const auto result = execute(writer, {command.args().begin(), command.args().end()});
   // The writer must be reopened. The command stays pending and is retried with the new writer.
   if (!result && result.error().code == store::HistoryWriter::kNeedsRepair) return false;
-  progress_.set_command_id(command.id());
-  result ? progress_.clear_command_error()
-         : progress_.set_command_error(encode_error(result.error()));
+  if (!result && result.error().code == ENOSPC && space_shortfall() != 0)
+    return tl::unexpected(result.error());
+  finish_command(result);
   report_progress(writer);
   return true;
+}
+
+void Follower::finish_command(const Result<void>& result) {
+  progress_.set_command_id(daemon_.state().command().id());
+  result ? progress_.clear_command_error()
+         : progress_.set_command_error(encode_error(result.error()));
 }
 
 void Follower::send_progress() {
@@ -282,10 +297,8 @@ bool Follower::fail(const Error& error) {
   }
   if (is_directory_replaced()) return false;
   if (error.code == ENOSPC) {
-    if (const std::uint64_t shortfall = space_shortfall(); shortfall != 0) {
-      handle_low_space(shortfall);
-      return false;
-    }
+    awaits_space_ = space_shortfall() != 0;
+    if (awaits_space_) return false;
     // There is enough space for a full tree. If the pack of pending changes has failed again and
     // still does not fit, replace those changes with a gap commit.
     const bool fits =
@@ -304,7 +317,8 @@ bool Follower::fail(const Error& error) {
 /// Ends the failing state. Called after a successful write or when nothing is left to write; merely
 /// opening the repository does not prove that it is writable.
 void Follower::clear_failure() {
-  repairs_ = space_failures_ = 0;
+  repairs_ = 0;
+  has_retried_for_space_ = false;
   if (failing()) {
     progress_.set_state(pb::Progress::STATE_WRITING);
     is_suspension_logged_ = false;
@@ -312,49 +326,72 @@ void Follower::clear_failure() {
   }
 }
 
-std::uint64_t Follower::resume_threshold(const DiskSpace& space) const {
+std::uint64_t Follower::space_shortfall() {
+  const DiskSpace space = env_->space(options_.repository);
   // A small node needs more space in Git than in memory: an object, a pack index entry, a tree
   // entry and a line in .meta.
   constexpr std::uint64_t kGitBytesPerHeapByte = 2;
   const std::uint64_t tree = daemon_.state().tree_bytes() * kGitBytesPerHeapByte;
-  // Require twice the keep-free amount, so that the history is not suspended again soon. Cap the
-  // extra margin so that the target stays reachable.
   const std::uint64_t reserved = keep_free_env_.min_free_bytes(space);
   const std::uint64_t usable = space.total - std::min(space.total, reserved);
-  return tree + reserved + std::min(keep_free_env_.limit().bytes(space), usable / 4);
-}
-
-std::uint64_t Follower::space_shortfall() {
-  const DiskSpace space = env_->space(options_.repository);
-  const std::uint64_t needed = resume_threshold(space);
+  const std::uint64_t needed =
+      tree + reserved +
+      std::min({kResumeMarginBytes, keep_free_env_.limit().bytes(space), usable / 4});
   return needed - std::min(needed, space.free);
 }
 
-std::int64_t Follower::spare_bytes() {
-  constexpr std::int64_t kUnlimited = std::int64_t{1} << 60;
+void Follower::create_spare_file() {
+  if (task_.follow().in_memory() || env_->exists(spare_file())) return;
   const DiskSpace space = env_->space(options_.repository);
-  if (space.total == 0 || space.free > kUnlimited) return kUnlimited;
-  const std::uint64_t reserved =
-      awaits_space_ ? resume_threshold(space) : keep_free_env_.min_free_bytes(space);
-  return static_cast<std::int64_t>(space.free) - static_cast<std::int64_t>(reserved);
+  const std::uint64_t bytes = std::min({kSpareFileBytes, space.total / 64, space.free});
+  // During a suspension, take back whatever is left of it before another program does.
+  if (bytes == 0 || (!awaits_space_ && bytes == space.free)) return;
+  const auto file = env_->create_file(spare_file());
+  if (file && !(*file)->preallocate(bytes)) (void)env_->remove_file(spare_file());
 }
 
-// A suspension lets the journal discard records, so it is the last resort. Each new writer drops
-// epochs: the first until keep-free is met, and the second until resume_threshold() is.
-void Follower::handle_low_space(std::uint64_t shortfall) {
-  ++space_failures_;
-  awaits_space_ = space_failures_ >= 2;
-  reopen_immediately_ = space_failures_ <= 2;
-  if (!reopen_immediately_) suspend(shortfall);
+Result<void> Follower::maintain_suspended(std::unique_ptr<store::HistoryWriter>& writer) {
+  if (!writer) {
+    store::HistoryOptions options = options_;
+    options.is_suspended = true;
+    writer = VXS_TRY(store::open_history_writer(*env_, options));
+  }
+  auto result = [&]() -> Result<void> {
+    VXS_TRY(writer->remove_superseded_packs());
+    VXS_TRY(execute_command(*writer));
+    return writer->enforce_limits();
+  }();
+  report_progress(*writer);
+  if (!result) writer.reset();
+  return result;
 }
 
-bool Follower::try_resume(store::HistoryWriter& writer) {
-  if (const std::uint64_t shortfall = space_shortfall(); shortfall != 0) {
+bool Follower::wait_for_space() {
+  std::unique_ptr<store::HistoryWriter> writer;
+  for (Clock::time_point retry_at; !is_directory_replaced();) {
+    if (directory_ && (has_command() || Clock::now() >= retry_at)) {
+      auto result = maintain_suspended(writer);
+      if (!result && result.error().code == ENOSPC && env_->remove_file(spare_file())) {
+        result = maintain_suspended(writer);
+        create_spare_file();
+      }
+      if (!result && result.error().code != store::HistoryWriter::kNeedsRepair) {
+        if (has_command()) finish_command(result);
+        retry_at = Clock::now() + kSuspendedRetryPause;
+      }
+    }
+    const std::uint64_t shortfall = space_shortfall();
+    if (writer && (shortfall == 0 || stopping_)) writer->save_clock();
+    // Removing temporary files and superseded packs may have been enough, but try that only once.
+    if (shortfall == 0 && (suspended() || !std::exchange(has_retried_for_space_, true))) break;
     suspend(shortfall);
-    if (execute_command(writer)) next_expiry_ = {};  // It may have removed a pin.
-    return false;
+    sent_progress_.clear();  // Always report, so that the daemon does not assume a hang.
+    send_progress();
+    if (stopping_) return false;
+    (void)sleep(kRetryPause);
   }
   awaits_space_ = false;
+  (void)env_->remove_file(spare_file());  // run_writer() restores its full size.
   if (!suspended()) return true;
   suspended_until_seq_ = daemon_.durable_seq();
   progress_.set_state(pb::Progress::STATE_FAILING);  // Cleared by the first successful write.
@@ -369,7 +406,8 @@ void Follower::suspend(std::uint64_t shortfall) {
   constexpr std::uint64_t kMib = 1U << 20;
   daemon_.log(kError,
               fmt::format("history suspended: low disk space on {} (see keep-free in [history]). "
-                          "Free {} to resume. Xenstore is unaffected; the history will have a gap",
+                          "Free {} to resume. Xenstore is unaffected, and no history is deleted; "
+                          "it will have a gap if the journal fills up first",
                           options_.repository, format_size((shortfall / kMib + 1) * kMib)));
 }
 
@@ -481,9 +519,6 @@ bool Follower::run_writer() {
   }
   if (is_directory_replaced()) return true;
   options_.redact.assign(daemon_.state().redact().begin(), daemon_.state().redact().end());
-  if (suspended() && Clock::now() < next_expiry_ && !has_command() && space_shortfall() != 0)
-    return false;
-  if (awaits_space_) next_expiry_ = Clock::now() + kSuspendedExpiryInterval;
   auto writer = store::open_history_writer(keep_free_env_, options_);
   if (!writer) return fail(writer.error());
   if (const pb::Update& state = daemon_.state();
@@ -495,8 +530,10 @@ bool Follower::run_writer() {
                                options_.repository, (*writer)->durable_seq(), state.last_seq())});
   }
   report_progress(**writer);
-  if (awaits_space_ && !try_resume(**writer)) return false;
+  (void)store::save_file_system_size(*env_, options_.repository);
+  create_spare_file();
   const bool is_finished = follow(**writer);
+  if (is_finished && stopping_) (*writer)->save_clock();
   log_warnings(**writer);
   return is_finished;
 }
@@ -569,7 +606,9 @@ bool Follower::follow(store::HistoryWriter& writer) {
     if (daemon_.take_publish_request()) scheduler.request_publish();
     if (!recover_lost_aggregate(writer, *tail, scheduler)) return false;
     writer.set_lag(scheduler.lag().count());
-    if (execute_command(writer)) scheduler.request_publish();
+    const auto executed = execute_command(writer);
+    if (!executed) return fail(executed.error());
+    if (*executed) scheduler.request_publish();
     const auto batch_result = !skip_reason_.empty() || writer.needs_snapshot()
                                   ? BatchResult::kGap
                                   : read_records(writer, *tail, scheduler);

@@ -75,8 +75,10 @@ class Follower {
   void update_redaction_rules(store::HistoryWriter& writer);
   [[nodiscard]] bool has_command() const;
   /// Executes the daemon's oldest pending command. Returns false if there is none, or if it has to
-  /// wait for a repair.
-  bool execute_command(store::HistoryWriter& writer);
+  /// wait for a repair. Fails, and leaves it pending, if it needs the space that keep-free
+  /// reserves.
+  Result<bool> execute_command(store::HistoryWriter& writer);
+  void finish_command(const Result<void>& result);
   /// Runs one maintenance step while the writer is idle. Returns true if more work remains.
   Result<bool> maintain(store::HistoryWriter& writer);
   /// Writes one commit in place of the records starting at the position of `tail`. The commit holds
@@ -97,17 +99,18 @@ class Follower {
   void clear_failure();
   /// Handles a writer error, logging only the first of a series. Always returns false.
   bool fail(const Error& error);
-  /// Returns the free space that the history needs to resume: twice the keep-free amount, plus
-  /// space for a full tree.
-  [[nodiscard]] std::uint64_t resume_threshold(const DiskSpace& space) const;
-  /// Returns how many more bytes must be freed to reach resume_threshold().
+  /// Returns how many more bytes must be freed for the history to resume. It needs the keep-free
+  /// amount, a small margin and space for a full tree.
   std::uint64_t space_shortfall();
-  /// Implements HistoryOptions::spare_bytes.
-  std::int64_t spare_bytes();
-  void handle_low_space(std::uint64_t shortfall);
+  /// Suspends the history until there is enough space. Returns false if run() must return.
+  bool wait_for_space();
+  /// Applies the limits and the pending command, using the space that keep-free reserves. Opens
+  /// `writer` if it is null, and closes it after an error.
+  Result<void> maintain_suspended(std::unique_ptr<store::HistoryWriter>& writer);
   void suspend(std::uint64_t shortfall);
-  /// Ends the wait for disk space. Suspends the history and returns false if there is too little.
-  bool try_resume(store::HistoryWriter& writer);
+  /// Creates the file whose removal makes room for deleting history from a completely full disk.
+  void create_spare_file();
+  [[nodiscard]] std::string spare_file() const { return options_.repository + "/vxenstored/spare"; }
 
   /// Applies the daemon's updates. If there is none, waits up to `timeout` for one.
   void poll_daemon(std::chrono::milliseconds timeout = {});
@@ -133,11 +136,10 @@ class Follower {
   Clock::time_point backlog_deadline_;  ///< Set together with stopping_.
   /// Opening a new writer may cure the error, so skip the retry delay.
   bool reopen_immediately_ = false;
-  unsigned repairs_ = 0, space_failures_ = 0;  ///< Since the last successful write.
-  /// No records are added until the free space has reached resume_threshold().
+  unsigned repairs_ = 0;  ///< Since the last successful write.
+  /// No records are added until space_shortfall() is 0.
   bool awaits_space_ = false;
-  /// When a suspended history next opens the writer to let epochs expire.
-  Clock::time_point next_expiry_;
+  bool has_retried_for_space_ = false;  ///< Since the last successful write.
   /// A suspension has been logged, and no write has succeeded since.
   bool is_suspension_logged_ = false;
   Seq resync_from_;

@@ -19,7 +19,8 @@ std::string format_boundary(const EpochBoundary& boundary) {
                      boundary.heads[kMainBranch].hex(), boundary.heads[kFailedBranch].hex());
 }
 
-/// Parses "NUMBER TREE_BYTES IS_ADOPTED IS_SET_ASIDE START END".
+/// Parses "NUMBER TREE_BYTES IS_ADOPTED IS_SET_ASIDE START END [DATES]". Version 0.3.0 neither
+/// reads nor writes the dates.
 std::optional<Epoch> parse_epoch(std::string_view line) {
   bool is_valid = true;
   const auto set = [&is_valid](auto& field, const auto& parsed) {
@@ -37,10 +38,33 @@ std::optional<Epoch> parse_epoch(std::string_view line) {
     set(boundary->time_us, parse_integer<std::int64_t>(word()));
     for (ObjectId& head : boundary->heads) set(head, ObjectId::from_hex(word()));
   }
+  epoch.has_estimated_dates = line.empty();
+  EpochDates& dates = epoch.dates;
+  if (epoch.has_estimated_dates) {
+    for (const std::int64_t time_us : {epoch.start.time_us, epoch.end.time_us}) {
+      if (time_us > 0) dates.add(time_us, time_us);
+    }
+  }
+  for (std::int64_t* time_us :
+       {&dates.oldest_us, &dates.newest_us, &dates.first_recorded_us, &dates.last_recorded_us}) {
+    if (!epoch.has_estimated_dates) set(*time_us, parse_integer<std::int64_t>(word()));
+    *time_us = std::clamp<std::int64_t>(*time_us, 0, std::int64_t{1} << 60);
+  }
   return is_valid ? std::optional(epoch) : std::nullopt;
 }
 
 }  // namespace
+
+void EpochDates::add(std::int64_t time_us, std::int64_t recorded_us) noexcept {
+  if (empty()) *this = {time_us, time_us, recorded_us, recorded_us};
+  oldest_us = std::min(oldest_us, time_us);
+  newest_us = std::max(newest_us, time_us);
+  last_recorded_us = std::max(last_recorded_us, recorded_us);
+}
+
+void EpochDates::extend_to(std::int64_t time_us) noexcept {
+  add(time_us, last_recorded_us + (time_us - newest_us));
+}
 
 std::string branch_ref(BranchIndex branch) {
   return fmt::format("refs/heads/{}", kBranchNames.at(branch));
@@ -71,7 +95,12 @@ Result<std::vector<Epoch>> read_epochs(RepositoryFiles& files) {
     const auto lines = split_lines(text);
     std::vector<Epoch> epochs;
     for (const std::string_view line : lines) {
-      if (const auto epoch = parse_epoch(line)) epochs.push_back(*epoch);
+      auto epoch = parse_epoch(line);
+      if (!epoch) break;
+      // The clock may have been behind, but no epoch is older than its predecessor.
+      if (epoch->has_estimated_dates && !epoch->dates.empty() && !epochs.empty())
+        epoch->dates.add(epoch->dates.newest_us, epochs.back().dates.last_recorded_us);
+      epochs.push_back(*epoch);
     }
     if (!epochs.empty() && epochs.size() == lines.size()) return epochs;
   }
@@ -81,9 +110,10 @@ Result<std::vector<Epoch>> read_epochs(RepositoryFiles& files) {
 Result<void> write_epochs(RepositoryFiles& files, std::span<const Epoch> epochs) {
   std::string text;
   for (const Epoch& epoch : epochs) {
-    text +=
-        fmt::format("{} {} {:d} {:d} {} {}\n", epoch.number, epoch.tree_bytes, epoch.is_adopted,
-                    epoch.is_set_aside, format_boundary(epoch.start), format_boundary(epoch.end));
+    text += fmt::format("{} {} {:d} {:d} {} {} {} {} {} {}\n", epoch.number, epoch.tree_bytes,
+                        epoch.is_adopted, epoch.is_set_aside, format_boundary(epoch.start),
+                        format_boundary(epoch.end), epoch.dates.oldest_us, epoch.dates.newest_us,
+                        epoch.dates.first_recorded_us, epoch.dates.last_recorded_us);
   }
   for (const std::string_view file : kEpochListFiles) {
     if (files.read_verified_state(file) != text) VXS_TRY(files.write_state(file, text));

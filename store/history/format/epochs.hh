@@ -58,6 +58,21 @@ struct EpochBoundary {
   BranchHeads heads{};
 };
 
+/// The dates of an epoch's changes. They include its first commit unless that is kEpochMarker.
+struct EpochDates {
+  std::int64_t oldest_us = 0, newest_us = 0;  ///< The range of the commits' own times.
+  /// When the writer recorded the first and the last change, on the AgeClock.
+  std::int64_t first_recorded_us = 0, last_recorded_us = 0;
+
+  [[nodiscard]] bool empty() const noexcept { return last_recorded_us == 0; }
+  void add(std::int64_t time_us, std::int64_t recorded_us) noexcept;
+  /// Adds a change that is assumed to have been recorded with the same delay as the newest one.
+  void extend_to(std::int64_t time_us) noexcept;
+};
+
+/// The `Marker` of the commit at which an epoch ends by time or for a redaction.
+inline constexpr std::string_view kEpochMarker = "start epoch";
+
 struct Epoch {
   EpochNumber number = 0;
   /// The first epoch of a repository has only the time, which is that of its oldest commit.
@@ -68,6 +83,10 @@ struct Epoch {
   /// list: foreign packs, loose objects and the packs with lower numbers.
   bool is_adopted = false;
   bool is_set_aside = false;  ///< It is damaged, and its packs are in kDamagedDirectory.
+  /// In the saved list, those of the current epoch must still be extended to the heads.
+  EpochDates dates{};
+  /// Version 0.3.0 wrote the list, so `dates` are those of the boundaries. Not saved.
+  bool has_estimated_dates = false;
 
   /// Returns true if the packs with this number in their name belong to the epoch.
   [[nodiscard]] bool owns(EpochNumber packs) const noexcept {

@@ -122,7 +122,8 @@ Result<void> RepositoryFiles::clean_up(const RepositorySetup& setup) {
     }
     return {};
   };
-  const auto names = VXS_TRY(pack_names());
+  auto names = VXS_TRY(pack_names());
+  std::ranges::sort(names);
   // A power failure while a pack was being added or deleted can leave any subset of its three
   // files.
   const auto is_leftover = [&](const std::string& name) {
@@ -130,7 +131,7 @@ Result<void> RepositoryFiles::clean_up(const RepositorySetup& setup) {
     const std::string_view suffix = std::string_view(name).substr(std::min(dot, name.size()));
     if (suffix != ".pack" && suffix != ".idx" && suffix != ".keep") return suffix == ".lock";
     const auto has = [&](const char* other) {
-      return std::ranges::find(names, name.substr(0, dot) + other) != names.end();
+      return std::ranges::binary_search(names, name.substr(0, dot) + other);
     };
     return !has(".pack") || !has(".idx");
   };

@@ -116,6 +116,10 @@ Result<HistoryUsage> measure_history(const std::string& path, std::int64_t now_u
     if (usage.since_us == 0 || each.follows_hole) usage.since_us = each.since_us;
   }
   usage.bytes_per_day = recent_daily_rate(usage, now_us);
+  const AgeClock clock = VXS_TRY(AgeClock::read(files)).value_or(AgeClock());
+  usage.clock = clock.trusting(now_us);
+  if (!epochs.back().has_estimated_dates && (epochs.size() > 1 || !epochs.back().dates.empty()))
+    usage.clock_wait_us = clock.wait_us();
   return usage;
 }
 
@@ -125,9 +129,14 @@ std::optional<Projection> project_retention(const HistoryUsage& usage,
   std::uint64_t pinned = 0;
   for (const EpochUsage& each : usage.epochs) pinned += each.pins.empty() ? 0 : each.bytes;
   if (limits.max_size != 0) pinned = std::min(pinned, limits.max_size / kPinnedSizeDivisor);
+  // On a quiet host, the copies of the tree can outweigh the changes.
+  const ExpiryRules rules(limits.max_size, limits.max_age_seconds);
+  const double bytes_per_day =
+      usage.bytes_per_day + static_cast<double>(usage.epochs.back().epoch.tree_bytes) *
+                                AgeClock::kDayUs / static_cast<double>(rules.span_us());
   const auto days_within = [&](std::uint64_t size) {
     const std::uint64_t retained = retained_bytes(size);
-    return static_cast<double>(retained - std::min(retained, pinned)) / usage.bytes_per_day;
+    return static_cast<double>(retained - std::min(retained, pinned)) / bytes_per_day;
   };
   std::optional<Projection> shortest;
   const auto consider = [&shortest](double days, Projection::Limit limit) {
@@ -144,6 +153,47 @@ std::optional<Projection> project_retention(const HistoryUsage& usage,
              Projection::Limit::kDiskSpace);
   }
   return shortest;
+}
+
+std::uint64_t missing_space(const HistoryUsage& usage, const RetentionLimits& limits) {
+  const auto projection = project_retention(usage, limits);
+  if (!limits.spare_bytes || (projection && projection->limit == Projection::Limit::kMaxAge))
+    return 0;
+  const std::int64_t room = static_cast<std::int64_t>(usage.bytes) + *limits.spare_bytes;
+  const std::int64_t missing = static_cast<std::int64_t>(limits.max_size) - room;
+  return limits.max_size == 0 || missing < 0 ? 0 : static_cast<std::uint64_t>(missing);
+}
+
+const EpochUsage* find_older_data(const HistoryUsage& usage, const RetentionLimits& limits) {
+  if (limits.max_age_seconds == 0) return nullptr;
+  const ExpiryRules rules(limits.max_size, limits.max_age_seconds);
+  const std::int64_t cutoff_us = usage.clock.system_us() - limits.max_age_seconds * kSecondUs;
+  for (const EpochUsage& each : usage.epochs) {
+    const std::int64_t first_us = each.first_change_us();
+    const std::int64_t last_us = each.last_change_us();
+    if (each.pins.empty() && first_us >= AgeClock::kEarliestUs && first_us < cutoff_us &&
+        last_us >= cutoff_us && last_us - first_us > rules.span_us() + AgeClock::kToleranceUs)
+      return &each;
+  }
+  return nullptr;
+}
+
+std::map<EpochNumber, LossCause> preview_expiry(const HistoryUsage& usage,
+                                                const RetentionLimits& limits,
+                                                std::int64_t head_time_us) {
+  const ExpiryRules rules(limits.max_size, limits.max_age_seconds);
+  std::vector<ExpiryRules::Candidate> ended;
+  ended.reserve(usage.epochs.size());
+  for (const EpochUsage& each : usage.epochs)
+    ended.push_back({each.epoch.number, each.epoch.dates, each.bytes, !each.pins.empty()});
+  const EpochUsage& current = usage.epochs.back();
+  if (rules.is_full(current.epoch, current.bytes) ||
+      rules.is_over(current.epoch, usage.clock.now_us())) {
+    ended.back().dates.extend_to(head_time_us);
+    return rules.select(ended, current.epoch.tree_bytes, usage.clock);
+  }
+  ended.pop_back();
+  return rules.select(ended, current.bytes, usage.clock);
 }
 
 }  // namespace vxs::store::reader

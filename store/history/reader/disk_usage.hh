@@ -3,12 +3,13 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "store/base/result.hh"
-#include "store/history/format/epochs.hh"
+#include "store/history/format/expiry.hh"
 
 namespace vxs::store::reader {
 
@@ -19,6 +20,14 @@ struct EpochUsage {
   bool follows_hole = false;  ///< The changes just before this epoch are not in the history.
   std::uint64_t bytes = 0;    ///< Of its packs and index files, without superseded packs.
   std::vector<std::string> pins{};
+
+  /// The period of its changes, without the idle time before the first one.
+  [[nodiscard]] std::int64_t first_change_us() const noexcept {
+    return epoch.dates.empty() ? until_us : epoch.dates.oldest_us;
+  }
+  [[nodiscard]] std::int64_t last_change_us() const noexcept {
+    return epoch.dates.empty() || is_current ? until_us : epoch.dates.newest_us;
+  }
 };
 
 struct HistoryUsage {
@@ -27,6 +36,9 @@ struct HistoryUsage {
   std::int64_t since_us = 0;  ///< The start of `main`. Older epochs lie beyond a hole.
   /// The average growth of the epochs that were written in the last hour; 0 if unknown.
   double bytes_per_day = 0;
+  AgeClock clock{};  ///< At the time of the measurement, as if any wait were over.
+  /// The uptime for which age expiry still waits after a jump of the clock, at most.
+  std::int64_t clock_wait_us = 0;
 };
 
 /// Measures the repository at `path` without reading any commit. Errors: kNotFound (it has no list
@@ -50,5 +62,20 @@ struct Projection {
 /// unknown or no limit applies.
 [[nodiscard]] std::optional<Projection> project_retention(const HistoryUsage& usage,
                                                           const RetentionLimits& limits);
+
+/// Returns the additional disk space without which the history would be suspended before it
+/// reaches a limit. It is 0 if there is no max-size, or the free space is unknown.
+[[nodiscard]] std::uint64_t missing_space(const HistoryUsage& usage, const RetentionLimits& limits);
+
+/// Returns the oldest unpinned epoch that holds changes beyond max-age because it is longer than
+/// that limit allows, or nullptr.
+[[nodiscard]] const EpochUsage* find_older_data(const HistoryUsage& usage,
+                                                const RetentionLimits& limits);
+
+/// Returns the epochs that a writer with these limits would delete. `head_time_us` is the time of
+/// the newest commit.
+[[nodiscard]] std::map<EpochNumber, LossCause> preview_expiry(const HistoryUsage& usage,
+                                                              const RetentionLimits& limits,
+                                                              std::int64_t head_time_us);
 
 }  // namespace vxs::store::reader

@@ -9,6 +9,7 @@
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/damage_report.hh"
+#include "store/history/format/trailer.hh"
 #include "store/history/git/pack_file.hh"
 #include "store/history/git/tree_copy.hh"
 
@@ -38,7 +39,72 @@ Result<ObjectId> read_intact_ref(RepositoryFiles& files, const std::string& name
 Result<void> EpochSet::open() {
   epochs_ = VXS_TRY(read_epochs(files_));
   if (epochs_.empty() || VXS_TRY(needs_adoption())) VXS_TRY(adopt());
-  return apply();
+  if (current().has_estimated_dates) VXS_TRY(extend_dates_to_heads());
+  VXS_TRY(apply());  // Normally writes nothing, so that the history opens on a full disk.
+  return extend_dates_to_heads();
+}
+
+Result<void> EpochSet::extend_dates_to_heads() {
+  Epoch& epoch = epochs_.back();
+  std::string text;
+  for (const BranchIndex branch : kBranches) {
+    const ObjectId head = VXS_TRY(read_intact_ref(files_, branch_ref(branch)));
+    if (head.is_null()) continue;
+    const auto commit = objects_.read_commit(head, text);
+    if (!commit && commit.error().kind != Error::Kind::kDamaged)
+      return tl::unexpected(commit.error());
+    if (!commit) continue;
+    if (branch == kMainBranch) head_time_us_ = commit_time_us(*commit);
+    if (head == epoch.start.heads[branch]) continue;
+    epoch.dates.extend_to(commit_time_us(*commit));
+    // The committer date never decreases, so it also covers a head with an early date.
+    if (epoch.has_estimated_dates)
+      epoch.dates.add(epoch.dates.newest_us, commit->committer_time * kSecondUs);
+  }
+  return {};
+}
+
+void EpochSet::add_change(std::int64_t time_us, std::int64_t recorded_us) noexcept {
+  epochs_.back().dates.add(time_us, recorded_us);
+  head_time_us_ = time_us;
+}
+
+bool EpochSet::correct_dates(const AgeClock::Correction& correction, std::int64_t now_us) noexcept {
+  bool has_changed = false;
+  for (Epoch& epoch : epochs_) {
+    for (std::int64_t* time_us : {&epoch.dates.first_recorded_us, &epoch.dates.last_recorded_us}) {
+      const bool is_early =
+          correction.by_us != 0 && *time_us >= correction.since_us - AgeClock::kToleranceUs;
+      if (!is_early && *time_us <= now_us + AgeClock::kToleranceUs) continue;
+      *time_us = std::min(*time_us + correction.by_us, now_us);
+      has_changed = has_unsaved_dates_ = true;
+    }
+  }
+  return has_changed;
+}
+
+Result<void> EpochSet::save_dates() {
+  const EpochDates& dates = current().dates;
+  EpochDates derived = saved_dates_;
+  if (!derived.empty()) derived.extend_to(head_time_us_);
+  const bool is_derivable =
+      dates.last_recorded_us - derived.last_recorded_us <= AgeClock::kToleranceUs &&
+      dates.newest_us - derived.newest_us <= AgeClock::kToleranceUs &&
+      dates.oldest_us == saved_dates_.oldest_us;
+  return is_derivable && !has_unsaved_dates_ ? Result<void>{} : save_list();
+}
+
+Result<void> EpochSet::save_list() {
+  VXS_TRY(write_epochs(files_, epochs_));
+  saved_dates_ = current().dates;
+  has_unsaved_dates_ = false;
+  return {};
+}
+
+bool EpochSet::is_epoch_marker(const ObjectId& commit) {
+  std::string text;
+  const auto parsed = objects_.read_commit(commit, text);
+  return parsed && find_trailer(parsed->message, TrailerKey::kMarker) == kEpochMarker;
 }
 
 const Epoch* EpochSet::owner(EpochNumber packs) const noexcept {
@@ -54,8 +120,14 @@ std::uint64_t EpochSet::bytes(const Epoch& epoch) const {
 
 Result<bool> EpochSet::search(const std::function<bool(EpochNumber)>& is_selected,
                               const ObjectId& object) {
-  const std::string directory = files_.path() + "/objects/";
   const auto names = VXS_TRY(files_.pack_names());
+  return search(names, is_selected, object);
+}
+
+Result<bool> EpochSet::search(std::span<const std::string> names,
+                              const std::function<bool(EpochNumber)>& is_selected,
+                              const ObjectId& object) {
+  const std::string directory = files_.path() + "/objects/";
   for (const std::string& name : names) {
     if (!name.ends_with(".idx") || !is_selected(parse_epoch_file(name).epoch)) continue;
     auto found =
@@ -66,12 +138,24 @@ Result<bool> EpochSet::search(const std::function<bool(EpochNumber)>& is_selecte
 }
 
 Result<bool> EpochSet::contains(const Epoch& epoch, const ObjectId& object) {
+  // Try the known packs first. Listing the directory for each epoch would take quadratic time.
+  for (const PackCompactor::Pack& pack : compactor_.packs()) {
+    if (pack.epoch == epoch.number &&
+        pack_contains(files_.env(), files_.path() + "/objects/pack/" + pack.name, object)
+            .value_or(false))
+      return true;
+  }
   return search([&epoch](EpochNumber packs) { return epoch.owns(packs); }, object);
 }
 
 Result<EpochNumber> EpochSet::find(const ObjectId& object) {
+  const auto names = VXS_TRY(files_.pack_names());
+  std::map<const Epoch*, std::vector<std::string>> packs;
+  for (const std::string& name : names) packs[owner(parse_epoch_file(name).epoch)].push_back(name);
   for (const Epoch& epoch : epochs_) {
-    if (!epoch.is_set_aside && VXS_TRY(contains(epoch, object))) return epoch.number;
+    if (epoch.is_set_aside) continue;
+    if (VXS_TRY(search(packs[&epoch], std::bind_front(&Epoch::owns, &epoch), object)))
+      return epoch.number;
   }
   return EpochNumber{0};
 }
@@ -110,7 +194,9 @@ Result<void> EpochSet::adopt() {
   const std::int64_t time_us = VXS_TRY(find_oldest_time());
   epochs_ = {{.number = highest + 1,
               .start = {.time_us = time_us},
-              .is_adopted = !refs.empty() || !compactor_.packs().empty()}};
+              .is_adopted = !refs.empty() || !compactor_.packs().empty(),
+              .dates = {time_us, time_us, time_us, time_us},
+              .has_estimated_dates = true}};
   return {};
 }
 
@@ -145,13 +231,16 @@ Result<EpochBoundary> EpochSet::copy_heads(const BranchHeads& heads) {
 
 Result<void> EpochSet::start_next(const EpochBoundary& boundary) {
   Epoch next{.number = current().number + 1, .start = boundary};
+  // Any other commit describes a change, so its copy must expire too.
+  if (!is_epoch_marker(boundary.heads[kMainBranch]))
+    next.dates.add(boundary.time_us, current().dates.last_recorded_us);
   const auto pack = VXS_TRY(objects_.pack().finish(objects_.hasher()));
   VXS_TRY(compactor_.publish_pack(pack, next.number));
   objects_.pack().reset();
   next.tree_bytes = bytes(next);
   epochs_.back().end = boundary;
   epochs_.push_back(next);
-  return write_epochs(files_, epochs_);
+  return save_list();
 }
 
 Result<void> EpochSet::restart_after(const EpochBoundary& lost) {
@@ -183,7 +272,7 @@ Result<void> EpochSet::set_aside(const std::set<EpochNumber>& numbers) {
 }
 
 Result<void> EpochSet::apply() {
-  VXS_TRY(write_epochs(files_, epochs_));
+  VXS_TRY(save_list());
   Refs refs;
   std::set<ObjectId> shallow;
   Epoch previous;

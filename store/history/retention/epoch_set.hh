@@ -15,6 +15,7 @@
 #include <string>
 #include <vector>
 
+#include "store/history/format/age_clock.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/format/loss_cause.hh"
 #include "store/history/git/object_store.hh"
@@ -47,6 +48,16 @@ class EpochSet {
   /// Returns the oldest epoch that contains the object and has not been set aside, or 0.
   [[nodiscard]] Result<EpochNumber> find(const ObjectId& object);
 
+  /// Adds a commit to the dates of the current epoch. `recorded_us` is a time of the AgeClock.
+  void add_change(std::int64_t time_us, std::int64_t recorded_us) noexcept;
+  /// Corrects the times of recording, and limits them to `now_us`. Returns true if any has changed.
+  bool correct_dates(const AgeClock::Correction& correction, std::int64_t now_us) noexcept;
+  /// Saves the dates, unless open() can derive them. Call it before updating the branches.
+  [[nodiscard]] Result<void> save_dates();
+  /// The time of the last commit, or 0 if it is unknown.
+  [[nodiscard]] std::int64_t head_time_us() const noexcept { return head_time_us_; }
+  [[nodiscard]] bool is_epoch_marker(const ObjectId& commit);
+
   /// Copies `heads` and their trees into the open pack, and returns the boundary for start_next().
   /// REQUIRES: they are published, and the open pack is empty. Other error: kDamaged, after which
   /// the caller must reset the open pack.
@@ -72,10 +83,14 @@ class EpochSet {
   [[nodiscard]] const Epoch* owner(EpochNumber packs) const noexcept;
   /// Searches the packs with the selected numbers. Loose objects count as number 0.
   Result<bool> search(const std::function<bool(EpochNumber)>& is_selected, const ObjectId& object);
+  Result<bool> search(std::span<const std::string> names,
+                      const std::function<bool(EpochNumber)>& is_selected, const ObjectId& object);
   /// Returns true if the branches need objects that belong to no epoch.
   Result<bool> needs_adoption();
   Result<void> adopt();
   Result<std::int64_t> find_oldest_time();
+  Result<void> extend_dates_to_heads();
+  Result<void> save_list();
 
   /// Saves the list, and makes the repository match it.
   Result<void> apply();
@@ -89,6 +104,9 @@ class EpochSet {
   PackCompactor& compactor_;
   std::vector<std::string>& warnings_;
   std::vector<Epoch> epochs_;
+  EpochDates saved_dates_;  // Of the current epoch.
+  bool has_unsaved_dates_ = false;
+  std::int64_t head_time_us_ = 0;
   std::map<EpochNumber, std::uint64_t> set_aside_bytes_;
 };
 

@@ -2,7 +2,8 @@
 
 #include <fmt/format.h>
 #include <algorithm>
-#include <limits>
+#include <cerrno>
+#include <ranges>
 #include <utility>
 
 #include "protocol/escape.hh"
@@ -12,30 +13,35 @@
 
 namespace vxs::store {
 
-namespace {
+Retention::Retention(RepositoryFiles& files, EpochSet& epochs, PackCompactor& compactor,
+                     Indexer& indexer, ExpiryRules rules)
+    : files_(files), epochs_(epochs), compactor_(compactor), indexer_(indexer), rules_(rules) {}
 
-/// Also applies without a size limit, because damage, secrets and low disk space cost whole epochs.
-constexpr std::uint64_t kMaxEpochCapacity = 256U << 20U;
-constexpr std::uint64_t kMinEpochCapacity = 16U << 10U;
-
-/// Returns true if the clock was set back by more than a day. Either time may be the wrong one.
-bool starts_in_future(const Epoch& epoch, std::int64_t now_us) noexcept {
-  return epoch.start.time_us - now_us > 86'400 * kSecondUs;
+Result<void> Retention::open(AgeClock::Reading now) {
+  const auto saved = VXS_TRY(AgeClock::read(files_));
+  std::int64_t known_us = epochs_.head_time_us();
+  for (const Epoch& epoch : epochs_.all() | std::views::reverse) {
+    if (known_us == 0) known_us = epoch.dates.newest_us;
+  }
+  clock_ = saved_clock_ = saved.value_or(AgeClock(known_us == 0 ? now.system_us : known_us));
+  set_time(std::move(now));
+  return load_pins();
 }
 
-}  // namespace
+void Retention::set_time(AgeClock::Reading now) {
+  const AgeClock::Correction correction = clock_.advance(std::move(now));
+  has_corrected_dates_ |= epochs_.correct_dates(correction, clock_.now_us());
+}
 
-Retention::Retention(RepositoryFiles& files, EpochSet& epochs, PackCompactor& compactor,
-                     Indexer& indexer, std::vector<std::string>& warnings, Limits limits)
-    : files_(files),
-      epochs_(epochs),
-      compactor_(compactor),
-      indexer_(indexer),
-      warnings_(warnings),
-      limits_(std::move(limits)),
-      max_size_(limits_.max_size == 0 ? std::numeric_limits<std::uint64_t>::max()
-                                      : limits_.max_size),
-      available_(max_size_) {}
+Result<void> Retention::save_times() {
+  // A crash between the two repeats a correction, which can only delay expiry.
+  VXS_TRY(epochs_.save_dates());
+  has_corrected_dates_ = false;
+  if (!clock_.has_news_since(saved_clock_) && !clock_.has_moved_since(saved_clock_)) return {};
+  VXS_TRY(clock_.write(files_));
+  saved_clock_ = clock_;
+  return {};
+}
 
 std::uint64_t Retention::bytes(const Epoch& epoch) const {
   return epochs_.bytes(epoch) + indexer_.bytes(epoch.number);
@@ -77,7 +83,7 @@ Result<void> Retention::pin(const std::string& name, const ObjectId& commit) {
       total_bytes([&](const Epoch& epoch) { return is_pinned(epoch) || epoch.number == number; });
   if (number == epochs_.current().number || is_pinned(epochs_.current()))
     total += 2 * epoch_capacity();  // It still grows.
-  if (!pinned_.contains(number) && total > max_size_ / kPinnedSizeDivisor) {
+  if (!pinned_.contains(number) && total > rules_.max_size() / kPinnedSizeDivisor) {
     return rejected(fmt::format("cannot create pin '{}': the pinned epochs would need up to {}, "
                                 "which is more than half of max-size",
                                 name, format_size(total)),
@@ -96,94 +102,60 @@ Result<void> Retention::unpin(const std::string& name) {
 }
 
 std::uint64_t Retention::epoch_capacity() const noexcept {
-  // Copies of a large tree should take at most a quarter of the space, unless that would leave too
-  // few epochs. In any case, they must not multiply the disk writes by more than five.
-  const std::uint64_t tree = epochs_.current().tree_bytes;
-  return std::max(
-      std::clamp(available_ / kEpochsPerSizeLimit, kMinEpochCapacity, kMaxEpochCapacity),
-      std::clamp(available_ / 8, tree / 4, 3 * tree));
+  return rules_.capacity(epochs_.current());
 }
 
 bool Retention::is_epoch_full() const {
-  return bytes(epochs_.current()) >= epochs_.current().tree_bytes + epoch_capacity();
+  return rules_.is_full(epochs_.current(), bytes(epochs_.current()));
+}
+
+bool Retention::is_epoch_over() const noexcept {
+  return rules_.is_over(epochs_.current(), clock_.trusted_us());
 }
 
 bool Retention::is_epoch_old(std::int64_t time_us) const noexcept {
-  const std::int64_t start_us = epochs_.current().start.time_us;
-  return limits_.max_age_us != 0 && start_us != 0 &&
-         (time_us - start_us >= limits_.max_age_us / kEpochsPerAgeLimit ||
-          starts_in_future(epochs_.current(), time_us));
+  if (rules_.is_over(epochs_.current(), clock_.now_us())) return true;
+  // The changes' own dates divide a backlog, and separate the periods of a wrong clock.
+  const std::int64_t oldest_us = epochs_.current().dates.oldest_us;
+  return oldest_us >= AgeClock::kEarliestUs &&
+         (std::min(time_us, clock_.system_us()) - oldest_us >= rules_.span_us() ||
+          oldest_us - std::max(time_us, clock_.system_us()) > AgeClock::kDayUs);
 }
 
-EpochNumber Retention::find_newest_too_old(std::int64_t now_us) const {
-  EpochNumber newest = 0;
+Result<void> Retention::expire(std::uint64_t incoming) {
+  // An idle host saves the clock only while an expiry depends on it.
+  const bool awaits_expiry =
+      rules_.has_max_age() && (!epochs_.ended().empty() || !epochs_.current().dates.empty());
+  if (has_corrected_dates_ || (awaits_expiry && clock_.has_news_since(saved_clock_))) {
+    if (auto saved = save_times(); !saved && saved.error().code != ENOSPC) return saved;
+  }
+  std::vector<ExpiryRules::Candidate> ended;
+  const std::uint64_t current = bytes(epochs_.current());
+  std::uint64_t total = current;
   for (const Epoch& epoch : epochs_.ended()) {
-    if (is_pinned(epoch) || starts_in_future(epoch, now_us)) continue;
-    if (now_us - epoch.start.time_us < limits_.max_age_us) break;
-    newest = epoch.number;
+    ended.push_back({epoch.number, epoch.dates, bytes(epoch), is_pinned(epoch)});
+    total += ended.back().bytes;
   }
-  return newest;
-}
-
-std::set<EpochNumber> Retention::select_expired(std::int64_t now_us, std::uint64_t incoming) {
-  std::set<EpochNumber> expired;
-  std::uint64_t total = incoming + total_bytes([](const Epoch&) { return true; });
-  std::uint64_t pinned = total_bytes([this](const Epoch& epoch) { return is_pinned(epoch); });
-  // Selects the oldest epochs that match `filter`, until the rest fits into `target`.
-  const auto shrink_to = [&](std::uint64_t target, const Filter& filter) {
-    for (const Epoch& epoch : epochs_.ended()) {
-      if (total <= target) return;
-      if (!filter(epoch) || !expired.insert(epoch.number).second) continue;
-      total -= bytes(epoch);
-      if (is_pinned(epoch)) pinned -= bytes(epoch);
-    }
-  };
-  if (limits_.max_age_us != 0) {
-    const EpochNumber newest = find_newest_too_old(now_us);
-    shrink_to(0, [&](const Epoch& epoch) { return !is_pinned(epoch) && epoch.number <= newest; });
-  }
-  shrink_to(retained_bytes(max_size_), [&](const Epoch& epoch) {
-    return !is_pinned(epoch) || pinned > max_size_ / kPinnedSizeDivisor;
-  });
-  shrink_to(max_size_, [](const Epoch&) { return true; });
-
-  // If the disk would be too full even without the old epochs, deleting them gains nothing.
-  const std::uint64_t indispensable =
-      incoming + pinned + (is_pinned(epochs_.current()) ? 0 : bytes(epochs_.current()));
-  if (available_ == max_size_ || available_ < indispensable) return expired;
-  const std::size_t count = expired.size();
-  shrink_to(retained_bytes(available_), [this](const Epoch& epoch) { return !is_pinned(epoch); });
-  if (expired.size() > count && !std::exchange(has_reported_low_space_, true)) {
-    warnings_.push_back(
-        fmt::format("history: deleting the oldest changes, because the disk has room for only {} "
-                    "of history. Free some space, or lower max-size in [history]",
-                    format_size(available_)));
-  }
-  return expired;
-}
-
-Result<void> Retention::expire(std::int64_t now_us, std::uint64_t incoming) {
-  // The size of the index and of the epochs that were set aside.
-  const auto other_bytes = [this] {
-    return total_bytes([](const Epoch&) { return true; }) - compactor_.bytes_in_use();
-  };
-  if (limits_.spare_bytes) {
-    const std::int64_t room =
-        static_cast<std::int64_t>(compactor_.bytes() + other_bytes()) + limits_.spare_bytes();
-    available_ = std::min(max_size_, static_cast<std::uint64_t>(std::max<std::int64_t>(room, 0)));
-  }
-  if (compactor_.bytes() + other_bytes() + incoming > available_)
+  const std::uint64_t max_size = rules_.max_size();
+  if (total + compactor_.bytes() - compactor_.bytes_in_use() + incoming > max_size)
     VXS_TRY(compactor_.remove_superseded());
-  if (const auto expired = select_expired(now_us, incoming); !expired.empty())
-    VXS_TRY(drop(expired));
-  compactor_.set_size_limit(available_ - std::min(available_, other_bytes()));
+  std::map<LossCause, std::set<EpochNumber>> expired;
+  for (const auto& [number, cause] : rules_.select(ended, current + incoming, clock_))
+    expired[cause].insert(number);
+  for (const LossCause cause : {LossCause::kMaxAge, LossCause::kMaxSize}) {
+    if (!expired.contains(cause)) continue;
+    VXS_TRY(drop(expired[cause], cause));
+    total = total_bytes([](const Epoch&) { return true; });
+  }
+  // The index and the epochs that were set aside use a part of the limit.
+  compactor_.set_size_limit(max_size - std::min(max_size, total - compactor_.bytes_in_use()));
   return {};
 }
 
-Result<void> Retention::drop(const std::set<EpochNumber>& numbers) {
+Result<void> Retention::drop(const std::set<EpochNumber>& numbers, LossCause cause) {
   // This comes first, because it makes room for the new boundary even on a full disk.
   for (const EpochNumber number : numbers) VXS_TRY(indexer_.drop_epoch(number));
-  VXS_TRY(epochs_.drop(numbers, LossCause::kUnknown));
+  VXS_TRY(epochs_.drop(numbers, cause));
   // A pin on a boundary survives in the next epoch.
   const bool had_pins =
       std::ranges::any_of(numbers, [this](EpochNumber number) { return pinned_.contains(number); });

@@ -652,7 +652,7 @@ Result<void> CommitWriter::add_epoch_marker(std::int64_t time_us) {
   const ObjectId tree = VXS_TRY(flush_with_watches());
   add_daemon_commit(
       tree, branches_.last_seq(), time_us,
-      make_marker_message("start epoch", branches_.last_seq(), time_us, branches_.boot_id()));
+      make_marker_message(kEpochMarker, branches_.last_seq(), time_us, branches_.boot_id()));
   return {};
 }
 

@@ -40,14 +40,15 @@ struct HistoryOptions {
   /// Maximum age of a change in seconds, at least one hour; 0 for unlimited. Call maintain()
   /// regularly, even while no records arrive.
   std::int64_t max_age_seconds = 0;
-  /// Returns the bytes by which the repository may grow on its disk, or must shrink if the result
-  /// is negative. May be empty.
-  std::function<std::int64_t()> spare_bytes{};
+  /// Set if records are waiting for disk space, and this writer only serves to delete history.
+  bool is_suspended = false;
   /// If not null, replaces the writer's Env for the small files that record an expiry. They must be
   /// written even if that Env refuses writes to keep disk space free.
   Env* expiry_env = nullptr;
-  /// Returns the seconds since the Unix epoch, for `max_age_seconds`. Empty for the system clock.
+  /// Returns the seconds since the Unix epoch. Empty for the system clock.
   std::function<std::int64_t()> clock{};
+  /// Returns the seconds since boot. If it is empty, `clock` or else the system's uptime is used.
+  std::function<std::int64_t()> uptime{};
   /// Memory limit of the directory cache. Cold directories are evicted and reloaded from the packs.
   /// The cache grows to this size only if the working set needs it (ShadowTree::trim()), and may
   /// exceed it while a commit is written.

@@ -2,11 +2,14 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdlib>
+#include <ctime>
 #include <utility>
 #include <variant>
 
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/history_source.hh"
 #include "store/history/format/layout_version.hh"
 #include "store/history/format/repository_setup.hh"
 #include "store/history/format/subject.hh"
@@ -54,9 +57,8 @@ Result<void> HistoryWriter::open_parts() {
   indexer_.emplace(files_, *objects_);
   branches_.emplace(files_, *objects_, options_.host, options_.boot_id,
                     std::bind_front(&HistoryWriter::on_commit, this));
-  retention_.emplace(expiry_files_, *epochs_, *compactor_, *indexer_, warnings_,
-                     Retention::Limits{options_.max_size, options_.max_age_seconds * kSecondUs,
-                                       options_.spare_bytes});
+  retention_.emplace(expiry_files_, *epochs_, *compactor_, *indexer_,
+                     ExpiryRules(options_.max_size, options_.max_age_seconds));
   commits_.emplace(files_, *objects_, *branches_, redaction_rules_.redaction(), options_);
 
   VXS_TRY(repair_->check_files());
@@ -71,9 +73,7 @@ Result<void> HistoryWriter::open_parts() {
   durable_seq_ = branches_->last_seq();
   VXS_TRY(commits_->open());
   VXS_TRY(indexer_->open(epochs_->all(), branches_->heads()));
-  VXS_TRY(retention_->load_pins());
-  // Free space now. When the disk is full, the writer is reopened repeatedly and never reaches
-  // maintain().
+  VXS_TRY(retention_->open(read_clocks()));
   deferred_error_.check(compactor_->remove_expired());
   VXS_TRY(expire());
   return branches_->publish(durable_seq_);  // A crash may have left `failed` behind.
@@ -137,6 +137,7 @@ void HistoryWriter::on_commit(BranchIndex branch, const ObjectId& commit, std::i
   if (!needs_snapshot_ || !epochs_->current().awaits_snapshot()) indexer_->enqueue(branch, commit);
   if (!pending_start_ && epochs_->current().start.seq == 0 && epochs_->current().start.time_us == 0)
     pending_start_ = {.time_us = time_us};
+  if (!is_ending_epoch_) retention_->add_change(time_us);
   ++open_pack_commits_;
   if (branch == kMainBranch) ++total_commits_;
 }
@@ -146,15 +147,33 @@ std::int64_t HistoryWriter::now_us() const {
   return std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
 }
 
+AgeClock::Reading HistoryWriter::read_clocks() const {
+  if (const auto& uptime = options_.uptime ? options_.uptime : options_.clock)
+    return {now_us(), uptime() * kSecondUs, options_.boot_id};
+  timespec uptime{};
+  ::clock_gettime(CLOCK_BOOTTIME, &uptime);
+  return {now_us(), uptime.tv_sec * kSecondUs + uptime.tv_nsec / 1000, options_.boot_id};
+}
+
+std::int64_t HistoryWriter::last_time_us() const {
+  return last_record_us_.value_or(epochs_->head_time_us());
+}
+
+void HistoryWriter::save_clock() {
+  if (!check_usable()) return;
+  retention_->set_time(read_clocks());
+  (void)retention_->save_times();  // A failure can only delay expiry.
+}
+
 Result<void> HistoryWriter::expire() {
   const PackBuilder& pack = objects_->pack();
   return fatal_on_error(
-      retention_->expire(now_us(), pack.bytes() + pack.object_count() * kIndexBytesPerObject));
+      retention_->expire(pack.bytes() + pack.object_count() * kIndexBytesPerObject));
 }
 
 Result<void> HistoryWriter::start_epoch() {
   // The copy may be spooled to disk before its size is known.
-  VXS_TRY(retention_->expire(now_us(), epochs_->current().tree_bytes));
+  VXS_TRY(retention_->expire(epochs_->current().tree_bytes));
   const EpochBoundary boundary = VXS_TRY(epochs_->copy_heads(branches_->heads()));
   VXS_TRY(expire());
   VXS_TRY(epochs_->start_next(boundary));
@@ -164,17 +183,36 @@ Result<void> HistoryWriter::start_epoch() {
 }
 
 Result<void> HistoryWriter::start_epoch_at(std::int64_t time_us) {
-  VXS_TRY(commits_->add_epoch_marker(time_us));
+  VXS_TRY(commits_->flush_squash());
+  // An earlier attempt may have had space for the marker, but not for the copy of the tree.
+  const Branches::Head& head = branches_->head();
+  if (head.seq != branches_->last_seq() ||
+      head.commit == epochs_->current().start.heads[kMainBranch] ||
+      !epochs_->is_epoch_marker(head.commit)) {
+    is_ending_epoch_ = true;
+    auto added = commits_->add_epoch_marker(time_us);
+    is_ending_epoch_ = false;
+    if (!added) return added;
+  }
   VXS_TRY(publish_all());
   return fatal_on_error(start_epoch());
 }
 
-Result<void> HistoryWriter::start_epoch_if_old(std::int64_t time_us) {
-  if (!retention_->is_epoch_old(time_us) || needs_snapshot_ || branches_->head().commit.is_null())
+Result<void> HistoryWriter::end_old_epoch() {
+  if (needs_snapshot_ || branches_->head().commit.is_null() ||
+      parse_history_source(options_.boot_id).is_ingested())
     return {};
-  const std::int64_t now = now_us();  // The clock may have been corrected since the record.
-  if (!retention_->is_epoch_old(now)) return {};
-  return repair_on_damage(start_epoch_at(std::min(time_us, now)));
+  return repair_on_damage(start_epoch_at(last_time_us()));
+}
+
+Result<void> HistoryWriter::start_epoch_if_old(std::int64_t time_us) {
+  if (!checked_record_us_ || std::abs(time_us - *checked_record_us_) >= kSecondUs) {
+    retention_->set_time(read_clocks());
+    if (retention_->is_epoch_old(time_us)) VXS_TRY(end_old_epoch());
+    checked_record_us_ = time_us;
+  }
+  last_record_us_ = time_us;
+  return {};
 }
 
 Result<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t time_us,
@@ -219,7 +257,10 @@ Result<void> HistoryWriter::add_reset(const StartRecord& start, Seq from) {
 
 Result<bool> HistoryWriter::flush_aggregate(std::int64_t time_us) {
   VXS_TRY(check_usable());
-  return repair_on_damage(commits_->flush_aggregate(time_us));
+  if (commits_->has_pending_aggregate()) retention_->set_time(read_clocks());
+  const bool has_commit = VXS_TRY(repair_on_damage(commits_->flush_aggregate(time_us)));
+  if (has_commit) last_record_us_.reset();
+  return has_commit;
 }
 
 Result<void> HistoryWriter::recover_aggregate(const Tree& tree, Seq seq, std::int64_t time_us,
@@ -251,6 +292,8 @@ Result<void> HistoryWriter::publish_all() {
   VXS_TRY(publish_pack());
   if (pending_start_) VXS_TRY(fatal_on_error(epochs_->set_start(*pending_start_)));
   pending_start_.reset();
+  checked_record_us_.reset();
+  if (branches_->has_unpublished_commits()) VXS_TRY(retention_->save_times());
   VXS_TRY(commits_->watch_log().save_pending());
   VXS_TRY(branches_->publish(durable_seq_));
   commits_->watch_log().on_published();
@@ -298,12 +341,23 @@ Result<bool> HistoryWriter::maintain() {
   return request_repair(result.error().text(), found);
 }
 
+Result<void> HistoryWriter::enforce_limits() {
+  VXS_TRY(check_usable());
+  retention_->set_time(read_clocks());
+  VXS_TRY(expire());
+  if (needs_snapshot_ || branches_->head().commit.is_null()) return {};
+  // Below keep-free, a copy of the tree is justified only if it lets an epoch expire.
+  if (retention_->is_epoch_over() && (!options_.is_suspended || options_.max_age_seconds != 0))
+    VXS_TRY(end_old_epoch());
+  // The epoch can be full without a new commit, for example after max-size was lowered.
+  if (!retention_->is_epoch_full() || is_stopping()) return {};
+  VXS_TRY(repair_on_damage(publish_all()));
+  return repair_on_damage(fatal_on_error(start_epoch()));
+}
+
 Result<bool> HistoryWriter::run_maintenance_step() {
   VXS_TRY(deferred_error_.take());
-  VXS_TRY(start_epoch_if_old(now_us()));
-  // The epoch can be full without a new commit, for example after max-size was lowered.
-  if (retention_->is_epoch_full()) VXS_TRY(publish());
-  VXS_TRY(expire());
+  VXS_TRY(enforce_limits());
   if (auto result = indexer_->step(kCommitsIndexedPerStep); !result || *result) return result;
   return compactor_->step();
 }
@@ -330,7 +384,9 @@ Result<void> HistoryWriter::add_redaction_rules(std::span<const std::string> rul
   VXS_TRY(check_accepts_records());
   VXS_TRY(redaction_rules_.add(rules));
   if (branches_->head().commit.is_null()) return {};
-  const std::int64_t time_us = now_us();
+  retention_->set_time(read_clocks());
+  const std::int64_t time_us = options_.is_suspended ? last_time_us() : now_us();
+  last_record_us_ = time_us;
   VXS_TRY(repair_on_damage(commits_->redact_tree(time_us)));
   return repair_on_damage(start_epoch_at(time_us));
 }
@@ -341,7 +397,7 @@ Result<void> HistoryWriter::drop_epochs(const std::set<EpochNumber>& numbers) {
     return rejected("cannot drop epoch " + std::to_string(*numbers.rbegin()) +
                     ": it has not ended");
   }
-  return fatal_on_error(retention_->drop(numbers));
+  return fatal_on_error(retention_->drop(numbers, LossCause::kRedaction));
 }
 
 void HistoryWriter::release_memory() noexcept {

@@ -137,6 +137,10 @@ class HistoryWriter {
   /// Runs one bounded step of background work: expiry, indexing or
   /// compaction. Returns false if there is nothing to do.
   [[nodiscard]] Result<bool> maintain();
+  /// The part of maintain() that ends and deletes epochs.
+  [[nodiscard]] Result<void> enforce_limits();
+  /// Call it at shutdown, so that the next boot does not mistake idle time for a jump of the clock.
+  void save_clock();
   /// Deletes the superseded packs without waiting for the end of their grace period. Call it before
   /// closing a repository that no writer will open again. Error: kIo.
   [[nodiscard]] Result<void> remove_superseded_packs();
@@ -175,6 +179,9 @@ class HistoryWriter {
     return result;
   }
   [[nodiscard]] std::int64_t now_us() const;
+  [[nodiscard]] AgeClock::Reading read_clocks() const;
+  /// The time of the last record or, if this writer has not added any, of the last commit.
+  [[nodiscard]] std::int64_t last_time_us() const;
   void on_commit(BranchIndex branch, const ObjectId& commit, std::int64_t time_us);
   /// Makes room for the open pack.
   Result<void> expire();
@@ -182,7 +189,10 @@ class HistoryWriter {
   Result<void> start_epoch();
   /// Publishes, and starts an epoch that holds nothing about earlier changes except their result.
   Result<void> start_epoch_at(std::int64_t time_us);
+  /// Call it before adding a record or a snapshot with this time.
   Result<void> start_epoch_if_old(std::int64_t time_us);
+  /// Like start_epoch_at() the last record. A later time could be ahead of the next record.
+  Result<void> end_old_epoch();
   Result<void> publish_pack();
   /// Does a share of the background work after publishing, because a busy writer may never get to
   /// maintain().
@@ -208,6 +218,10 @@ class HistoryWriter {
   Seq durable_seq_ = 0;
   bool needs_snapshot_ = false;
   std::uint64_t open_pack_commits_ = 0;
+  std::optional<std::int64_t> last_record_us_;
+  /// The time of the unpublished record for which the clocks were last read.
+  std::optional<std::int64_t> checked_record_us_;
+  bool is_ending_epoch_ = false;  // New commits are markers, which do not make the epoch younger.
   /// The start of an epoch that began without a commit, until that commit is published.
   std::optional<EpochBoundary> pending_start_;
   std::uint64_t total_commits_ = 0, published_objects_ = 0, published_bytes_ = 0;

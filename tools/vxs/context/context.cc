@@ -94,6 +94,8 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_BLOB, kMaxCachedObjectBytes);
   git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_TREE, kMaxCachedObjectBytes);
   git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kCacheBytes);
+  // Each week adds a pack, and libgit2 would keep a descriptor for each one.
+  git_libgit2_opts(GIT_OPT_SET_MWINDOW_FILE_LIMIT, std::size_t{512});
   using Index = reader::Repository::Index;
   const bool is_trusted = location.is_own_history || context.common.trust_index;
   auto repository =

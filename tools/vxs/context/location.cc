@@ -19,6 +19,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/text.hh"
+#include "store/history/format/expiry.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/output/errors.hh"
@@ -161,8 +162,13 @@ Result<Location> Source::locate(StateDirAccess access, const Result<client::Stat
   found.config_option = common_.config;
   if (access == StateDirAccess::kAvoid) return found;
   found.is_own_history = is_same_directory(found.history_dir, own_history);
-  const DiskSpace space = make_posix_env()->space(found.history_dir);
-  found.history_max_bytes = config.history_max_bytes(space);
+  const auto env = make_posix_env();
+  const DiskSpace space = env->space(found.history_dir);
+  found.history_max_bytes =
+      config.history_max_bytes({.total = store::file_system_size(*env, found.history_dir)});
+  const KeepFree default_size = config::Config().history_max_size;
+  found.is_max_size_custom = config.history_max_size.percent != default_size.percent ||
+                             config.history_max_size.mib > default_size.mib;
   if (space.total != 0) {
     found.history_spare_bytes =
         static_cast<std::int64_t>(space.free - config.keep_free.bytes(space));

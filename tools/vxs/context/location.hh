@@ -26,7 +26,8 @@ struct Location {
   std::chrono::seconds history_max_age{0};  ///< 0 means unlimited.
   /// The free space above keep-free on the history's filesystem, if it is known.
   std::optional<std::int64_t> history_spare_bytes{};
-  bool is_own_history = true;  ///< False if `history_dir` is not the daemon's repository.
+  bool is_max_size_custom = false;  ///< The administrator has chosen `history_max_bytes`.
+  bool is_own_history = true;       ///< False if `history_dir` is not the daemon's repository.
   DomId store_domid = 0, control_domid = 0;
   bool is_in_pool = false;                    ///< The configuration has etcd endpoints.
   std::optional<std::string> config_error{};  ///< The first error in the files.

@@ -6,6 +6,7 @@
 #include <cmath>
 #include <utility>
 
+#include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
 #include "store/base/time_text.hh"
 
@@ -30,11 +31,34 @@ Result<HistoryReach> HistoryReach::measure(const Location& location) {
   const std::int64_t now_us =
       std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
   auto measured = VXS_TRY(reader::measure_history(location.history_dir, now_us));
-  const auto projected =
-      reader::project_retention(measured, {.max_size = location.history_max_bytes,
+  const reader::RetentionLimits configured{.max_size = location.history_max_bytes,
                                            .max_age_seconds = location.history_max_age.count(),
-                                           .spare_bytes = location.history_spare_bytes});
-  return HistoryReach{std::move(measured), projected};
+                                           .spare_bytes = location.history_spare_bytes};
+  const auto projected = reader::project_retention(measured, configured);
+  return HistoryReach{std::move(measured), projected, configured};
+}
+
+std::string HistoryReach::describe_missing_space() const {
+  const std::uint64_t missing = reader::missing_space(usage, limits);
+  if (missing == 0) return {};
+  return fmt::format("The history's max-size of {} cannot fit: the disk lacks {}",
+                     format_size(limits.max_size), format_size(missing));
+}
+
+std::string HistoryReach::describe_clock_wait() const {
+  if (limits.max_age_seconds == 0 || usage.clock_wait_us == 0) return {};
+  return fmt::format(
+      "Age expiry waits for {} of uptime, because the clock jumped forward or the host was off",
+      format_days(static_cast<double>(usage.clock_wait_us) / store::AgeClock::kDayUs));
+}
+
+std::string HistoryReach::describe_older_data() const {
+  const reader::EpochUsage* older = reader::find_older_data(usage, limits);
+  if (older == nullptr) return {};
+  return fmt::format(
+      "Epoch {} holds changes older than max-age, from {}; it expires after {}",
+      older->epoch.number, format_whole_seconds(older->first_change_us()),
+      format_whole_seconds(older->last_change_us() + limits.max_age_seconds * kSecondUs));
 }
 
 std::string HistoryReach::format_age() const {
@@ -58,8 +82,8 @@ std::string format_whole_seconds(std::int64_t time_us) {
 }
 
 std::string format_epoch_period(const reader::EpochUsage& epoch) {
-  return format_whole_seconds(epoch.since_us) + " to " +
-         (epoch.is_current ? "now" : format_whole_seconds(epoch.until_us));
+  return format_whole_seconds(epoch.first_change_us()) + " to " +
+         (epoch.is_current ? "now" : format_whole_seconds(epoch.last_change_us()));
 }
 
 }  // namespace vxs::tools

@@ -21,6 +21,7 @@ using client::RingState;
 
 constexpr double kMaxReplicationLagSeconds = 60;
 constexpr double kMaxHistoryLagSeconds = 60;
+constexpr double kDiskWarningDays = 90;
 
 std::string format_time_to_second(std::int64_t time_us) {
   return reader::format_local_time(time_us / 1'000'000 * 1'000'000);
@@ -387,10 +388,13 @@ class ProblemFinder {
       add("history-disk-low",
           fmt::format("Low disk space for the history: {} free in {}.", format_size(space.free),
                       directory),
-          fmt::format("At {} (keep-free), the oldest changes are deleted or the history is "
-                      "suspended. Free some disk space.",
+          fmt::format("At {} (keep-free), the history is suspended. Free some disk space.",
                       format_size(min_free)));
+    } else if (state == HistoryState::kOk && health_.history_reach) {
+      check_history_fits(*health_.history_reach);
     }
+    if (state != HistoryState::kOff && health_.history_reach)
+      check_age_expiry(*health_.history_reach);
     const auto& over_quota = daemon.history_over_quota_domains;
     if (over_quota && !over_quota->domids.empty()) {
       add("history-quota-exceeded",
@@ -398,6 +402,34 @@ class ProblemFinder {
           "Values written over the quota are omitted from the history. Run 'vxs top' to see the "
           "writes, or raise max-size and guest-burst in the [history] section of the "
           "configuration.");
+    }
+  }
+
+  void check_history_fits(const HistoryReach& reach) {
+    const std::string text = reach.describe_missing_space();
+    // A quiet host may never get near the default limit.
+    const bool is_near = reach.usage.bytes_per_day * kDiskWarningDays >
+                         static_cast<double>(reach.limits.spare_bytes.value_or(0));
+    if (text.empty() || !(is_near || health_.location.is_max_size_custom)) return;
+    add("history-disk-low", text + '.',
+        "The history will be suspended at keep-free. Free some disk space, or lower max-size in "
+        "the [history] section of the configuration.");
+  }
+
+  void check_age_expiry(const HistoryReach& reach) {
+    if (const std::string wait = reach.describe_clock_wait(); !wait.empty()) {
+      add("history-expiry-delayed", wait + '.',
+          "Check the system time. After the wait, it decides which changes are older than "
+          "max-age.");
+      return;
+    }
+    // An epoch of the normal length is no problem, even if max-age was set after its end.
+    const reader::EpochUsage* older = reader::find_older_data(reach.usage, reach.limits);
+    if (older != nullptr && older->last_change_us() - older->first_change_us() >
+                                store::ExpiryRules::kMaxEpochSpanUs + store::AgeClock::kDayUs) {
+      add("history-expiry-delayed", reach.describe_older_data() + '.',
+          "An epoch from version 0.3.0 or from a clone can have any length, and expires with its "
+          "newest change.");
     }
   }
 

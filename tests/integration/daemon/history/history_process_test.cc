@@ -454,27 +454,7 @@ TEST_F(HistoryOnSmallDisk, Bug_LogsErrorOnceAndResumeOnlyAfterSuccessfulWrite) {
               ElementsAre(StartsWith("error: cannot write history"), "info: history resumed"));
 }
 
-TEST_F(HistoryOnSmallDisk, DropsOldestEpochsInsteadOfSuspending) {
-  config_.keep_free = {.percent = 2, .mib = 1024};
-  auto history = start();
-  ASSERT_NO_FATAL_FAILURE(fill_epochs(history));
-  ASSERT_FALSE(has_expired_epochs());
-  for (const std::uint64_t free : {kMib, std::uint64_t{0}}) {
-    set_free_when_idle(history, free);
-    commit(5);
-    history->publish_soon();
-    ASSERT_TRUE(history.run_until_durable(journal_->last_seq()))
-        << testing::PrintToString(history.log());
-  }
-  history.stop();
-  EXPECT_GE(env_->space(config_.state_dir).free, 2 * kMib);
-  EXPECT_TRUE(has_expired_epochs());
-  EXPECT_EQ(history.snapshot_count(), 0) << "there must be no gap";
-  EXPECT_THAT(history.log(), testing::Each(testing::HasSubstr("deleting the oldest changes")));
-  EXPECT_EQ(history_test::fsck_errors(config_.history_dir()), "");
-}
-
-TEST_F(HistoryOnSmallDisk, KeepsEpochsIfDroppingThemWouldNotHelpAndStillExecutesCommands) {
+TEST_F(HistoryOnSmallDisk, KeepsEpochsAndStillExecutesCommands) {
   config_.keep_free = {.percent = 20, .mib = 1024};
   auto history = start();
   ASSERT_NO_FATAL_FAILURE(fill_epochs(history));
@@ -488,21 +468,40 @@ TEST_F(HistoryOnSmallDisk, KeepsEpochsIfDroppingThemWouldNotHelpAndStillExecutes
   EXPECT_TRUE(has_expired_epochs());
 }
 
-// The history must leave disk space for other programs. While it is suspended, the journal must not
-// retain records that may never be written.
-TEST_F(HistoryOnSmallDisk, SuspendsBelowKeepFreeAndResumesAtTwiceThatSpace) {
+TEST_F(HistoryOnSmallDisk, RedactsWithoutAnyFreeSpaceAndThenCatchesUp) {
+  commit(5);
+  auto history = start();
+  ASSERT_TRUE(history.run_until_durable(5));
+  for (const std::vector<std::string>& command :
+       {std::vector<std::string>{"redact", "/0"}, std::vector<std::string>{"drop", "1"}}) {
+    set_free_when_idle(history, 0);
+    const std::uint64_t id = history->add_command(command);
+    ASSERT_TRUE(history.run_until([&] { return history->command_status(id) == "done"; }))
+        << history->command_status(id);
+    commit(5);
+  }
+  EXPECT_TRUE(has_expired_epochs());
+  set_free(20 * kMib);
+  ASSERT_TRUE(history.run_until_durable(15));
+  history.stop();
+  EXPECT_EQ(history.snapshot_count(), 0) << "there must be no gap";
+  EXPECT_EQ(history_test::fsck_errors(config_.history_dir()), "");
+}
+
+// The history must leave disk space for other programs.
+TEST_F(HistoryOnSmallDisk, SuspendsBelowKeepFreeAndResumesAboveAMargin) {
   set_free(5 * kMib);
   commit(5);
   auto history = start();
   ASSERT_TRUE(history.run_until_state(State::kSuspended));
-  EXPECT_EQ(history.released_seq(), 5U) << "the journal must be free to drop the records";
+  EXPECT_EQ(history.released_seq(), 0U) << "the journal keeps the records while it can";
   EXPECT_EQ(history->durable_seq(), 0U);
   EXPECT_TRUE(std::filesystem::is_empty(config_.history_dir() + "/objects/pack"));
 
-  set_free(10 * kMib - kMib / 8);
+  set_free(9 * kMib - kMib / 8);
   history.run_for(2500ms);  // free space is checked every two seconds
   EXPECT_EQ(history->status().state, State::kSuspended);
-  set_free(10 * kMib + kMib / 8);
+  set_free(9 * kMib + kMib / 8);
   EXPECT_TRUE(history.run_until_durable(5));
   EXPECT_EQ(history->status().state, State::kWriting);
 
@@ -538,8 +537,7 @@ TEST_F(HistoryOnSmallDisk, Bug_FailedResumptionIsNotLoggedAsAnotherSuspension) {
   EXPECT_THAT(history.log(), testing::Contains("info: history resumed"));
 }
 
-// The history normally resumes once twice the keep-free reserve is free. With a reserve of 50%,
-// that would be the whole disk.
+// Regression test: the history waited for twice the keep-free reserve, which is the whole disk.
 TEST_F(HistoryOnSmallDisk, Bug_ResumesWhenKeepFreeIsHalfTheDisk) {
   set_free(40 * kMib);
   commit(5);

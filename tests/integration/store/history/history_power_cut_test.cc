@@ -320,7 +320,7 @@ TEST_F(HistoryEpochCrashTest, ExpiryAroundAPin) {
   run_epochs(1);
   require(writer->remove_superseded_packs());
   settings.max_age_seconds = 3600;
-  now += settings.max_age_seconds;
+  now += settings.max_age_seconds + 1;
   for_each_fault(
       [&] { return catch_up(); },
       [&] {

@@ -1,4 +1,4 @@
-// Tests epochs, the size limit and expiry on a disk with little space.
+// Tests epochs and the size limit.
 #include <fstream>
 
 #include "tests/integration/store/history/epoch_fixture.hh"
@@ -45,15 +45,6 @@ class HistorySizeTest : public EpochFixture {
       }
     }
   }
-  void use_disk(std::int64_t bytes) {
-    disk_bytes = bytes;
-    settings.spare_bytes = [this] {
-      return disk_bytes - static_cast<std::int64_t>(bytes_below(repository));
-    };
-    reopen();
-  }
-
-  std::int64_t disk_bytes = 0;
 };
 
 TEST_F(HistorySizeTest, KeepsEveryChangeAfterTheBoundaryAndUsesMostOfTheLimit) {
@@ -143,41 +134,16 @@ TEST_F(HistorySizeTest, LargeTreeIsNotCopiedForEveryChange) {
   }
 }
 
-TEST_F(HistorySizeTest, LowDiskSpaceExpiresTheOldestUnpinnedEpochs) {
-  settings.max_size = std::uint64_t{8} << 30U;
-  use_disk(400'000);
-  run_round();
-  require(writer->pin("first", head()));
-  for (int i = 0; i < 150; ++i) {
-    if (i == 100) disk_bytes /= 2;
-    run_round();
-    ASSERT_GE(settings.spare_bytes(), 0);
-  }
-  EXPECT_THAT(writer->take_warnings(), testing::ElementsAre(testing::HasSubstr("disk has room")));
-  EXPECT_TRUE(holds_round(1));
-  EXPECT_FALSE(holds_round(100));
-  EXPECT_TRUE(holds_round(140));
-  expect_valid();
-}
-
-TEST_F(HistorySizeTest, NothingExpiresIfThatCannotFreeEnoughSpace) {
-  run_epochs(4);
-  use_disk(-1'000'000);
-  require(catch_up());
-  EXPECT_EQ(epochs().front().number, 1U);
-}
-
 TEST_F(HistorySizeTest, ExpiresAtOpenWhileOrdinaryWritesAreRefused) {
   run_epochs(8);
-  use_disk(1'000'000);
   writer.reset();
-  disk_bytes = 100'000;
+  settings.max_size = 100'000;
   auto full = store::test::FaultEnv::wrapping(*env);
   full.fail(store::test::kCreate, 1, ENOSPC, true);
   settings.repository = repository;
   settings.expiry_env = env.get();
   EXPECT_TRUE(store::open_history_writer(full, settings));
-  EXPECT_GE(settings.spare_bytes(), 0);
+  EXPECT_LE(bytes_below(repository), settings.max_size);
   expect_valid();
 }
 

@@ -210,6 +210,13 @@ std::vector<Scenario> scenarios() {
        host_with({.history_state = HistoryState::kCrashed}),
        {"history-not-written"}},
       {"history disk at the threshold", host_with({.history_min_free_bytes = 500})},
+      {"clock jump",
+       host_with({},
+                 [](HealthSnapshot& health) {
+                   health.history_reach.emplace().limits.max_age_seconds = 3600;
+                   health.history_reach->usage.clock_wait_us = 1;
+                 }),
+       {"history-expiry-delayed"}},
       {"history disk low", host_with({.history_min_free_bytes = 501}), {"history-disk-low"}},
       {"history damaged",
        host_with({},
