@@ -116,11 +116,11 @@ vxs_library(vxs_history
     history/format/epochs.cc
     history/format/git_path.cc
     history/format/history_source.cc
-    history/format/last_gap.cc
     history/format/layout_version.cc
     history/format/message_builder.cc
     history/format/message_parts.cc
     history/format/meta_file.cc
+    history/format/missing_periods.cc
     history/format/newest_seq.cc
     history/format/pin_names.cc
     history/format/placeholders.cc

@@ -50,12 +50,15 @@ Result<void> Daemon::start(supervisor::InheritedState& inherited, StartTimes& ti
   // partway through start-up.
   VXS_TRY(set_up_signals());
   const RecoveredState& recovered = service_.recovered();
-  std::optional<history::Snapshot> imported;
-  if (const Seq seq = recovered.history.imported_seq; seq != 0) {
-    imported = {recovered.head->tree(), seq, clock_.wall_us(), recovered.report.system};
+  std::optional<history::Snapshot> initial;
+  // The history needs this very state, or its snapshot would swallow the first changes.
+  if (const Seq seq = recovered.is_from_history ? recovered.history.restored_seq
+                                                : recovered.history.imported_seq;
+      seq != 0) {
+    initial = {recovered.head->tree(), seq, clock_.wall_us(), recovered.report.system};
   }
   VXS_TRY(service_.resume(diagnostics_, inherited.update == supervisor::UpdateRole::kTrial, times));
-  set_up_history(std::move(imported));
+  set_up_history(std::move(initial));
   set_up_checkpoints();
   set_up_live_update();
   update_.report_outcome(server());
@@ -72,7 +75,7 @@ Result<void> Daemon::set_up_signals() {
   return {};
 }
 
-void Daemon::set_up_history(std::optional<history::Snapshot> imported) {
+void Daemon::set_up_history(std::optional<history::Snapshot> initial) {
   const auto state_directory = [this](bool is_suspect) -> Result<int> {
     if (resources_.config.history_storage == config::HistoryStorage::kMemory) return -1;
     if (is_suspect) {
@@ -90,7 +93,7 @@ void Daemon::set_up_history(std::optional<history::Snapshot> imported) {
                                              .server = server(),
                                              .journal = journal()},
                    recovered.writes_history ? std::optional(recovered.history) : std::nullopt,
-                   std::move(imported));
+                   std::move(initial));
 }
 
 void Daemon::set_up_checkpoints() {
@@ -373,8 +376,12 @@ void Daemon::shut_down() {
                   written.error().text());
   }
   // This comes last, because the state directory may not be responding.
-  if (is_history_complete) {
-    const ShutdownMarker marker{.last_seq = journal().last_seq(), .boot_id = boot_id()};
+  const store::LossCause gap_cause = history_->gap_cause();
+  if (is_history_complete ||
+      (gap_cause != store::LossCause::kUnknown && !resources_.files.is_state_directory_hung())) {
+    const ShutdownMarker marker{.last_seq = is_history_complete ? journal().last_seq() : 0,
+                                .boot_id = boot_id(),
+                                .gap_cause = gap_cause};
     const auto written = marker.write(journal_files().env(), resources_.files.shutdown_directory());
     if (!written)
       spdlog::warn("cannot record the clean shutdown in {}: {}", resources_.config.state_dir,

@@ -42,7 +42,7 @@ class Daemon {
 
  private:
   [[nodiscard]] Result<void> set_up_signals();
-  void set_up_history(std::optional<history::Snapshot> imported);
+  void set_up_history(std::optional<history::Snapshot> initial);
   void set_up_checkpoints();
   void set_up_live_update();
   void add_control_commands();

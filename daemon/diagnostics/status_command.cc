@@ -12,6 +12,7 @@
 #include "daemon/server/server_status.hh"
 #include "store/base/text.hh"
 #include "store/base/version.hh"
+#include "store/state/seq_jump.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -128,7 +129,7 @@ void add_history_status(const StatusSources& sources, Seq last_seq, client::Stat
   if (!stats.user.empty()) status.history_user = stats.user;
   status.history_repository = config.history_dir();
   status.history_seq = history_seq;
-  status.history_lag_records = last_seq - std::min(last_seq, history_seq);
+  status.history_lag_records = store::seq_distance(history_seq, last_seq).records;
   status.history_lag_seconds = std::chrono::duration<double>(sources.history->lag()).count();
   status.history_commits = stats.commits;
   status.history_packs = stats.packs;

@@ -17,9 +17,9 @@ constexpr Seq kBatchRecords = 1024;
 constexpr std::uint64_t kBatchBytes = 256U << 10;
 
 std::function<history::Snapshot()> snapshot_source(Server& server,
-                                                   std::optional<history::Snapshot> imported) {
-  return [&server, imported = std::move(imported)]() mutable -> history::Snapshot {
-    if (imported) return *std::exchange(imported, std::nullopt);
+                                                   std::optional<history::Snapshot> initial) {
+  return [&server, initial = std::move(initial)]() mutable -> history::Snapshot {
+    if (initial) return *std::exchange(initial, std::nullopt);
     const auto durable = server.log().durable_version();
     return {durable.tree, durable.record_seq, server.clock().wall_us(), server.domains().state()};
   };
@@ -28,7 +28,7 @@ std::function<history::Snapshot()> snapshot_source(Server& server,
 }  // namespace
 
 HistoryFeed::HistoryFeed(Dependencies deps, std::optional<history::HistoryStartInfo> start,
-                         std::optional<history::Snapshot> imported)
+                         std::optional<history::Snapshot> initial)
     : config_(deps.config), server_(deps.server), journal_(deps.journal) {
   if (!start) {
     journal_.history_done(~Seq{0});  // old segments are not needed for the history
@@ -47,7 +47,7 @@ HistoryFeed::HistoryFeed(Dependencies deps, std::optional<history::HistoryStartI
           .loop = deps.loop,
           .journal = journal_,
           .tree = server_.head().tree(),
-          .take_snapshot = snapshot_source(server_, std::move(imported)),
+          .take_snapshot = snapshot_source(server_, std::move(initial)),
           .on_durable = on_durable},
       *start);
 }
@@ -74,6 +74,13 @@ bool HistoryFeed::awaits(Seq seq) const {
 
 void HistoryFeed::stop(std::chrono::milliseconds timeout, const std::function<void()>& pump) {
   if (process_) process_->stop(timeout, pump);
+}
+
+store::LossCause HistoryFeed::gap_cause() const {
+  using enum store::LossCause;
+  if (!process_) return config_.history_enabled ? kUnknown : kDisabled;
+  return process_->status().state == history::HistoryProcess::State::kSuspended ? kLowDiskSpace
+                                                                                : kUnknown;
 }
 
 ControlResult HistoryFeed::handle_command(ControlArgs args) {

@@ -27,10 +27,10 @@ class HistoryFeed {
     Server& server;
     store::Journal& journal;
   };
-  /// Writes no history if `start` is nullopt. `imported` is the state at `start->imported_seq`. It
+  /// Writes no history if `start` is nullopt. `initial` is the imported or restored state. It
   /// becomes the first snapshot, so that every later change has its own commit.
   HistoryFeed(Dependencies deps, std::optional<history::HistoryStartInfo> start,
-              std::optional<history::Snapshot> imported);
+              std::optional<history::Snapshot> initial);
 
   /// Returns nullptr if no history is written.
   [[nodiscard]] history::HistoryProcess* process() noexcept {
@@ -54,6 +54,8 @@ class HistoryFeed {
   [[nodiscard]] ControlResult handle_command(ControlArgs args);
   /// See HistoryProcess::stop().
   void stop(std::chrono::milliseconds timeout, const std::function<void()>& pump);
+  /// Returns why records are being discarded, or kUnknown.
+  [[nodiscard]] store::LossCause gap_cause() const;
 
  private:
   const config::Config& config_;

@@ -178,7 +178,9 @@ void HistoryProcess::start() {
   follow.set_max_age_seconds(config.history_max_age.count());
   follow.set_restored_seq(start_info_.restored_seq);
   follow.set_resync_from(start_info_.resync_from);
-  follow.set_missing_records(start_info_.missing_records);
+  follow.set_is_clean_restore(start_info_.is_clean_restore);
+  follow.set_gap_cause(std::string(store::loss_info(start_info_.gap_cause).name));
+  follow.set_gap_cause_until(start_info_.gap_cause_until);
   follow.set_imported_seq(start_info_.imported_seq);
   follow.set_skip_pending(skip_pending_);
 
@@ -293,6 +295,10 @@ void HistoryProcess::handle_progress(const pb::Progress& progress) {
       skip_pending_ = false;
     }
     if (progress.is_resynchronised()) start_info_.resync_from = 0;
+    if (durable_seq() != 0 && durable_seq() >= start_info_.gap_cause_until) {
+      start_info_.gap_cause = store::LossCause::kReplaced;  // This repository has these records.
+      start_info_.gap_cause_until = durable_seq();
+    }
     status_.commits = progress.commits();
     status_.packs = progress.packs();
     status_.over_quota_domains.clear();

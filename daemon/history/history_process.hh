@@ -19,6 +19,7 @@
 #include "daemon/history/lag_meter.hh"
 #include "daemon/history/protocol/snapshot.hh"
 #include "daemon/loop/event_loop.hh"
+#include "store/history/format/loss_cause.hh"
 #include "store/journal/journal.hh"
 #include "store/journal/writer/overflow_env.hh"
 
@@ -33,15 +34,20 @@ class Update;
 /// journal records.
 struct HistoryStartInfo {
   /// If the tree may have been restored from this repository, the sequence number that it was
-  /// given. No records are missing up to that number if the repository ends kSeqJump before it.
+  /// given. It was restored if the repository ends kSeqJump before that number.
   Seq restored_seq = 0;
   /// Non-zero if the history was disabled for a while. The existing commits, which end just before
   /// this sequence number, do not lead to the current state, so a snapshot commit is written next.
   Seq resync_from = 0;
-  std::uint64_t missing_records = 0;  ///< Records created while the history was disabled.
   /// Non-zero if this run starts from a state that was imported from another daemon, with this
   /// sequence number.
   Seq imported_seq = 0;
+  /// The tree was restored after a clean reboot, so the repository lacks nothing before it.
+  bool is_clean_restore = false;
+  /// The cause of any gap that starts at or before `gap_cause_until`. If that is 0, kReplaced means
+  /// that the previous run's repository is gone, and that the numbering has restarted.
+  store::LossCause gap_cause = store::LossCause::kUnknown;
+  Seq gap_cause_until = 0;
 };
 
 /// Main thread only.

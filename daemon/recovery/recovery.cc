@@ -78,7 +78,7 @@ Result<RecoveredState> Recovery::run() {
     // This host was the leader in an earlier term, and other hosts may have changed the store
     // since. The state must therefore come from the quorum, never from the local history.
     const Seq history_seq = VXS_TRY(last_history_seq());
-    state_.history = {.resync_from = history_seq + 1, .missing_records = 0};
+    state_.history = {.resync_from = history_seq + 1};
     continuity = history_seq == 0 ? HistoryContinuity::kContinuous : HistoryContinuity::kDiverged;
   }
   if (continuity == HistoryContinuity::kDiverged && !is_history_read_only)
@@ -91,12 +91,13 @@ Result<RecoveredState> Recovery::run() {
   state_.history_mark = state_.writes_history
                             ? mark_with_history(report.history, continuity, journal_seq)
                             : mark_without_history(report.history, journal_seq);
-  state_.can_resume_connections = !report.is_fresh && !is_from_history_ &&
+  state_.can_resume_connections = !report.is_fresh && !state_.is_from_history &&
                                   (!is_renumbered_ || are_sessions_current_) &&
                                   !state_.journal->damaged();
-  if (report.is_imported && report.last_seq == report.checkpoint_seq && !is_from_history_) {
+  if (report.is_imported && report.last_seq == report.checkpoint_seq && !state_.is_from_history) {
     state_.history.imported_seq = report.checkpoint_seq;
   }
+  set_gap_cause();
   for (const auto& note : report.notes) spdlog::warn("recovery: {}", note);
   // This is only a warning, because oxenstored also leaves a dump behind after a clean shutdown.
   for (const std::string& dump_file : {swap::stream_path(), swap::dump_path()}) {
@@ -106,7 +107,7 @@ Result<RecoveredState> Recovery::run() {
         "run 'vxs stop', move the journal directory and history.git aside, and run 'vxs import'",
         dump_file);
   }
-  if (report.is_fresh && !is_from_history_) {
+  if (report.is_fresh && !state_.is_from_history) {
     spdlog::info("created a new store");
     return std::move(state_);
   }
@@ -230,9 +231,8 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
   // Detect a previous daemon that restored the state from the history but crashed before it could
   // record that in a commit. The checkpoint is then still the one that restore_tree_from_history()
   // wrote.
-  const Seq checkpoint_lead = report.checkpoint_seq - std::min(report.checkpoint_seq, *history_seq);
-  if (*history_seq != 0 && checkpoint_lead <= store::kSeqJump &&
-      checkpoint_lead > store::kSeqJump / 2) {
+  if (*history_seq != 0 && store::seq_distance(*history_seq, report.checkpoint_seq).has_jump &&
+      report.checkpoint_seq <= *history_seq + store::kSeqJump) {
     state_.history.restored_seq = report.checkpoint_seq;
   }
   const HistoryContinuity continuity = check_continuity(report.history, *history_seq, journal_seq);
@@ -252,10 +252,7 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
                  *history_seq);
   }
   if (continuity == HistoryContinuity::kDiverged) {
-    state_.history = {
-        .resync_from = *history_seq + 1,
-        .missing_records = (*history_seq < journal_seq ? journal_seq - *history_seq : journal_seq) %
-                           store::kSeqJump};
+    state_.history = {.resync_from = *history_seq + 1};
   }
   return continuity;
 }
@@ -316,7 +313,8 @@ Result<void> Recovery::recover_from_history() {
   }
   if (state_.journal) return {};
   VXS_TRY(open_journal());
-  state_.report.is_fresh = !options_.restore_on_reboot && !is_from_history_ && !is_renumbered_;
+  state_.report.is_fresh =
+      !options_.restore_on_reboot && !state_.is_from_history && !is_renumbered_;
   return {};
 }
 
@@ -335,8 +333,9 @@ void Recovery::restore_tree_from_history(const history::Snapshot& older) {
   spdlog::warn(
       "{}: restored nodes and permissions from the latest commit in {}; generations start at {}",
       describe_loss(), deps_.config.history_dir(), restored->seq);
-  is_from_history_ = true;
+  state_.is_from_history = true;
   state_.history.restored_seq = restored->seq;
+  state_.history.is_clean_restore = is_clean_reboot();
   const auto written = write_checkpoint(restored->seq, restored->tree, {});
   if (!written) enter_read_only_mode(restored->seq, std::move(restored->tree), written.error());
 }
@@ -369,8 +368,29 @@ bool Recovery::history_is_from_current_boot() const {
   const Seq published = deps_.sessions.published_seq();
   const auto& history_seq = last_history_seq();
   return (published != 0 || deps_.is_journal_incomplete) && history_seq && *history_seq != 0 &&
-         published < *history_seq + store::kSeqJump / 2 &&
+         !store::seq_distance(*history_seq, published).has_jump &&
          deps_.history_program.newest_boot_id().value_or(options_.boot_id) == options_.boot_id;
+}
+
+bool Recovery::is_clean_reboot() const {
+  return shutdown_marker_ && shutdown_marker_->boot_id != options_.boot_id &&
+         last_history_seq() == shutdown_marker_->last_seq;
+}
+
+void Recovery::set_gap_cause() {
+  using enum store::LossCause;
+  const Seq journal_seq = state_.journal->last_seq();
+  const auto set = [this](store::LossCause cause, Seq until) {
+    state_.history.gap_cause = cause;
+    state_.history.gap_cause_until = until;
+  };
+  if (state_.report.history.disabled) return set(kDisabled, journal_seq);
+  if (deps_.config.ha_store)
+    return set(deps_.sessions.published_seq() == 0 ? kOtherLeader : kUnknown, journal_seq);
+  if (!shutdown_marker_) return;
+  if (shutdown_marker_->last_seq == 0) return set(shutdown_marker_->gap_cause, journal_seq);
+  if (deps_.config.history_storage != config::HistoryStorage::kMemory)
+    set(kReplaced, std::min(shutdown_marker_->last_seq, journal_seq));
 }
 
 /// No commit is written here: the history writer detects the reset from this run's StartRecord.
@@ -379,11 +399,9 @@ void Recovery::start_empty_after_history() {
   if (!history_seq) {
     continue_without_history("starting with an empty store", history_seq.error().text());
   } else if (*history_seq != 0) {
-    const bool is_clean_reboot = shutdown_marker_ && shutdown_marker_->last_seq == *history_seq &&
-                                 shutdown_marker_->boot_id != options_.boot_id;
-    options_.reset_above = *history_seq + (is_clean_reboot ? 0 : store::kSeqJump);
+    options_.reset_above = *history_seq + (is_clean_reboot() ? 0 : store::kSeqJump);
     spdlog::info("{}: starting with an empty store; the previous state remains in {}",
-                 is_clean_reboot ? "first start since the host booted" : describe_loss(),
+                 is_clean_reboot() ? "first start since the host booted" : describe_loss(),
                  deps_.config.history_dir());
   }
 }

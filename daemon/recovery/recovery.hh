@@ -40,6 +40,7 @@ struct RecoveredState {
   bool writes_history = false;
   history::HistoryStartInfo history;
   store::HistoryMark history_mark;  ///< stored in this run's StartRecord and checkpoints
+  bool is_from_history = false;     ///< the tree was restored from the history
 };
 
 /// Returns the journal's options for this start.
@@ -92,6 +93,10 @@ class Recovery {
   /// last sequence number in the history.
   void start_empty_after_history();
   [[nodiscard]] bool history_is_from_current_boot() const;
+  /// Returns true if the host has rebooted, and the history has every record of the previous boot.
+  [[nodiscard]] bool is_clean_reboot() const;
+  /// Determines why the history may lack records of earlier runs.
+  void set_gap_cause();
   void continue_without_history(std::string_view fallback, std::string_view error);
   void enter_read_only_mode(Seq seq, store::Tree tree, const Error& error);
   [[nodiscard]] Result<void> write_checkpoint(Seq seq, const store::Tree& tree,
@@ -110,8 +115,7 @@ class Recovery {
   std::optional<ShutdownMarker> shutdown_marker_;  ///< left by the previous run
   mutable std::optional<Result<Seq>> last_history_seq_;
   bool may_discard_journal_ = deps_.is_journal_incomplete;
-  bool is_from_history_ = false;  ///< the tree was restored from the history
-  bool is_renumbered_ = false;    ///< the state was renumbered to follow the history's last record
+  bool is_renumbered_ = false;  ///< the state was renumbered to follow the history's last record
   /// The output of every record has been published, so the connections survive a renumbering.
   bool are_sessions_current_ = false;
 };

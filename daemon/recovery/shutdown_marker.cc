@@ -11,7 +11,7 @@
 namespace vxs::daemon {
 namespace {
 
-/// The file contains one line, SEQ BOOT_ID, and a checksum.
+/// The file contains one line, SEQ BOOT_ID [CAUSE], and a checksum.
 std::string shutdown_marker_path(const std::string& directory) {
   return directory + "/clean-shutdown";
 }
@@ -19,8 +19,9 @@ std::string shutdown_marker_path(const std::string& directory) {
 }  // namespace
 
 Result<void> ShutdownMarker::write(Env& env, const std::string& directory) const {
-  VXS_TRY(write_file(env, shutdown_marker_path(directory),
-                     with_checksum(fmt::format("{} {}\n", last_seq, boot_id))));
+  std::string line = fmt::format("{} {}", last_seq, boot_id);
+  if (last_seq == 0) line.append(" ").append(loss_info(gap_cause).name);
+  VXS_TRY(write_file(env, shutdown_marker_path(directory), with_checksum(line + '\n')));
   return env.sync_directory(directory);
 }
 
@@ -35,7 +36,9 @@ std::optional<ShutdownMarker> ShutdownMarker::take(Env& env, const std::string& 
   std::string_view rest = trim(file.contents);
   const auto last_seq = parse_integer<Seq>(consume_until(rest, ' '));
   if (!last_seq) return std::nullopt;
-  return ShutdownMarker{.last_seq = *last_seq, .boot_id = std::string(rest)};
+  return ShutdownMarker{.last_seq = *last_seq,
+                        .boot_id = std::string(consume_until(rest, ' ')),
+                        .gap_cause = store::parse_loss_cause(rest)};
 }
 
 }  // namespace vxs::daemon

@@ -9,12 +9,15 @@
 #include "protocol/ids.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
+#include "store/history/format/loss_cause.hh"
 
 namespace vxs::daemon {
 
 struct ShutdownMarker {
   Seq last_seq = 0;  ///< The last record of the run, which is also the last one in the history.
   std::string boot_id;
+  /// If the history is incomplete, the reason. `last_seq` is then 0, which proves nothing.
+  store::LossCause gap_cause = store::LossCause::kUnknown;
 
   /// Durably writes the marker. No record may be appended afterwards.
   [[nodiscard]] Result<void> write(Env& env, const std::string& directory) const;

@@ -31,6 +31,7 @@
 #include "store/journal/recovery/load_state.hh"
 #include "store/migration/finalise_import.hh"
 #include "store/migration/import_state.hh"
+#include "store/state/seq_jump.hh"
 
 namespace vxs::swap {
 namespace {
@@ -43,8 +44,6 @@ constexpr const char* kListenName = "listen";
 /// Subdirectory to which the files of a corrupt journal are moved. They are no longer needed, but
 /// deleting them is left to the administrator.
 constexpr const char* kSetAsideDir = "set-aside";
-/// How many sequence numbers to skip when the last one used cannot be determined.
-constexpr Seq kUnknownSeqGap = Seq{1} << 32;
 
 /// Returns a number for client-<n> that no supervisor has used since boot. Supervisors also start
 /// counting at the number of microseconds since boot.
@@ -99,7 +98,7 @@ class Takeover {
     Seq last_seq = report.last_seq;
     if (!loaded) {
       old_journal_corrupt_ = true;
-      last_seq += kUnknownSeqGap;
+      last_seq += store::kSeqJump;
       add_warning(fmt::format("cannot read the existing journal ({}); moving it to {}/{}",
                               loaded.error().text(), config_.journal_dir, kSetAsideDir));
     }
@@ -110,7 +109,7 @@ class Takeover {
         return {};
       };
       const auto newest = daemon::history::HistoryProgram(config_, submit).newest_seq();
-      last_seq = std::max(last_seq, newest.value_or(last_seq + kUnknownSeqGap));
+      last_seq = std::max(last_seq, newest.value_or(last_seq + store::kSeqJump));
     }
     meta_.seq = last_seq + 1;
     meta_.start_count = report.start_count;

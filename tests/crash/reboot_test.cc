@@ -159,11 +159,16 @@ TEST_P(Reboot, Bug_HistoryRecordsResetAndAllChangesOfNewBoot) {
   EXPECT_FALSE(dump().contains("/a"));
   write("/b");
   wait_for_history_sync();
+  const std::string reset =
+      GetParam().journal_survives
+          ? ": host rebooted"
+          : " (earlier changes may be missing): host rebooted; no clean shutdown was recorded";
   EXPECT_EQ(log(), (std::vector<std::string>{"create initial tree|boot-1", "create /a v|boot-1",
-                                             "reset: empty tree at #N: host rebooted|boot-2",
+                                             "reset: empty tree at #N" + reset + "|boot-2",
                                              "create initial tree|boot-2", "create /b v|boot-2"}));
-  EXPECT_EQ(git(daemon_.history_dir(), "log --format=%B main").out.find("Gap:"), std::string::npos)
-      << "a reboot must not be recorded as a gap";
+  EXPECT_EQ(git(daemon_.history_dir(), "log --format=%B main").out.find("Missing-Changes:"),
+            std::string::npos)
+      << "skipped sequence numbers are not changes";
   EXPECT_EQ(fsck(daemon_.history_dir()), "");
   EXPECT_EQ(compare_with_history(daemon_.history_dir(), dump(), "/b"), "");
   EXPECT_EQ(git(daemon_.history_dir(), "show " + head + ":a").out, "v\n");

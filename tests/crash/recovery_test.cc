@@ -273,10 +273,10 @@ TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_RestoresFromHistoryWithHigherG
   expect_logged_since(log_offset, "latest commit");
   expect_writes_continue(highest_generation(after));
   expect_still_on_main(head);
-  // The gap commit must state that sequence numbers were skipped but no changes were lost.
+  // The gap commit must not give a count, because it is unknown.
   const auto log = git(daemon_.history_dir(), "log --format=%B main").out;
   EXPECT_NE(log.find("Reason: journal and checkpoints were lost"), std::string::npos);
-  EXPECT_NE(log.find("Missing-Changes: 0\n"), std::string::npos);
+  EXPECT_EQ(log.find("Missing-Changes:"), std::string::npos);
   // The restored state must survive another restart.
   const auto restored = dump();
   daemon_.restart();

@@ -20,12 +20,14 @@
 #include "store/base/numbers.hh"
 #include "store/base/version.hh"
 #include "store/history/format/domain_file.hh"
+#include "store/history/format/missing_periods.hh"
 #include "store/state/seq_jump.hh"
 
 namespace vxs::daemon::history {
 namespace {
 
 using namespace std::chrono_literals;
+using store::LossCause;
 
 constexpr auto kInfo = pb::Log::LEVEL_INFO;
 constexpr auto kError = pb::Log::LEVEL_ERROR;
@@ -134,7 +136,8 @@ Follower::Follower(DaemonLink& daemon, const pb::Task& task, Descriptor state_di
   progress_.set_user(confinement::User::current().name);
   keep_free_env_.reserve(
       [this] { return shares_file_system_with_journal_ ? daemon_.state().journal_reserve() : 0; });
-  if (task.follow().skip_pending()) skip_reason_ = "the history process crashed on these records";
+  if (task.follow().skip_pending()) skip_reason_ = LossCause::kCrash;
+  options_.log_removal = [this](const std::string& message) { daemon_.log(kInfo, message); };
 }
 
 void Follower::run() {
@@ -290,7 +293,7 @@ bool Follower::fail(const Error& error) {
     // still does not fit, replace those changes with a gap commit.
     const bool fits =
         keep_free_env_.last_rejected_bytes() <= keep_free_env_.space(options_.repository).free;
-    if (failing() && !fits) skip_reason_ = "not enough disk space for these changes";
+    if (failing() && !fits) skip_reason_ = LossCause::kLowDiskSpace;
   }
   if (!failing()) {
     progress_.set_state(pb::Progress::STATE_FAILING);
@@ -384,10 +387,11 @@ bool Follower::handle_gap(store::HistoryWriter& writer, const store::JournalTail
 }
 
 bool Follower::write_reset_commit(store::HistoryWriter& writer, Seq from, Seq reset_seq) {
+  const LossCause cause = find_gap_cause(writer, from, reset_seq - 1);
   std::optional<Result<void>> result;
   const auto on_record = [&](const store::Record& record) {
     if (const auto* start = std::get_if<store::StartRecord>(&record)) {
-      result = writer.add_reset(*start, from);
+      result = writer.add_reset(*start, from, cause);
     }
   };
   store::JournalTail tail(daemon_, perms_, reset_seq);
@@ -403,49 +407,94 @@ bool Follower::write_reset_commit(store::HistoryWriter& writer, Seq from, Seq re
   if (!*result) return fail(result->error());
   if (!publish(writer)) return false;
   daemon_.log(kInfo, fmt::format("history: recorded a reset to the empty tree at #{}", reset_seq));
+  if (from != reset_seq) {
+    daemon_.log(kInfo, fmt::format("history: changes after #{} may be missing ({})", from - 1,
+                                   loss_info(cause).reason));
+  }
   return true;
 }
 
-Follower::Gap Follower::explain_gap(Seq from, std::uint64_t missing) const {
-  if (from + store::kSeqJump / 2 <= task_.follow().restored_seq()) {
-    return {"journal and checkpoints were lost; state restored from the history", 0};
+LossCause Follower::find_gap_cause(const store::HistoryWriter& writer, Seq from, Seq to) const {
+  const pb::Follow& follow = task_.follow();
+  if (writer.needs_snapshot()) return LossCause::kDamage;
+  if (to == follow.imported_seq()) return LossCause::kImport;
+  if (skip_reason_) return *skip_reason_;
+  LossCause known = from <= follow.gap_cause_until() ? store::parse_loss_cause(follow.gap_cause())
+                                                     : LossCause::kUnknown;
+  if (known == LossCause::kUnknown && from == resync_from_) known = LossCause::kDisabled;
+  if (known == LossCause::kUnknown && writer.durable_seq() != 0 &&
+      store::seq_distance(from, to).has_jump)
+    return writer.ends_in_other_boot() ? LossCause::kUncleanShutdown : LossCause::kJournalLost;
+  // An expected cause must not hide a suspension that has extended the gap.
+  if (from <= suspended_until_seq_ && to > follow.gap_cause_until() &&
+      known != LossCause::kReplaced)
+    return LossCause::kLowDiskSpace;
+  return known == LossCause::kUnknown ? LossCause::kLag : known;
+}
+
+Follower::Gap Follower::explain_gap(const store::HistoryWriter& writer, Seq from, Seq to) const {
+  const Seq restored_seq = task_.follow().restored_seq();
+  const bool is_first_commit = writer.durable_seq() == 0;
+  if (is_first_commit) from = 1;
+  LossCause cause = find_gap_cause(writer, from, to);
+  const bool is_restore = !is_first_commit && cause != LossCause::kImport &&
+                          store::seq_distance(from, restored_seq).has_jump;
+  if (is_restore && cause == LossCause::kUncleanShutdown && task_.follow().is_clean_restore()) {
+    if (to == restored_seq)
+      return {fmt::format("{}; {}", store::kRebootReason, store::kRestoreReason)};
+    from = restored_seq + 1;
+    cause = find_gap_cause(writer, from, to);
   }
-  if (from == resync_from_) return {"history was disabled", task_.follow().missing_records()};
-  if (!skip_reason_.empty()) return {skip_reason_, missing};
-  if (from <= suspended_until_seq_) return {"low disk space", missing};
-  return {"records are no longer in the journal", missing};
+  Gap gap{.reason = std::string(loss_info(cause).reason), .from = from};
+  if (is_restore) gap.reason.append("; ").append(store::kRestoreReason);
+  // A history that begins with an import has no gap.
+  if (cause == LossCause::kImport && is_first_commit) gap.from = 0;
+  const store::SeqDistance missing = store::seq_distance(from - 1, to);
+  const bool is_same_numbering =
+      !missing.has_jump && from != resync_from_ && from > task_.follow().imported_seq();
+  if (is_same_numbering && cause != LossCause::kDamage && cause != LossCause::kOtherState)
+    gap.records = missing.records;
+  return gap;
+}
+
+Result<void> Follower::record_lost_repository(const store::HistoryWriter& writer) {
+  if (writer.durable_seq() != 0 || task_.follow().gap_cause_until() != 0 ||
+      store::parse_loss_cause(task_.follow().gap_cause()) != LossCause::kReplaced)
+    return {};
+  store::RepositoryFiles files(*env_, options_.repository, options_.sync);
+  const store::MissingPeriod period{
+      .cause = LossCause::kReplaced, .end_us = wall_us(), .recorded_us = wall_us()};
+  return store::record_missing_periods(files, {&period, 1});
 }
 
 bool Follower::write_gap_commit(store::HistoryWriter& writer, Seq from) {
-  auto received = daemon_.get_snapshot(tree_stats_, perms_);
-  if (!received) return fail(received.error());
-  std::optional<Snapshot> snapshot = *std::move(received);
+  // The daemon sends the restored state only once.
+  std::optional<Snapshot> snapshot = std::exchange(aggregate_snapshot_, std::nullopt);
+  if (!snapshot || snapshot->seq != task_.follow().restored_seq()) {
+    snapshot.reset();
+    auto received = daemon_.get_snapshot(tree_stats_, perms_);
+    if (!received) return fail(received.error());
+    snapshot = *std::move(received);
+  }
   const Seq seq = snapshot->seq;
   const bool is_repair = writer.needs_snapshot();
   // The snapshot precedes the first record to be skipped, so no gap commit is needed.
-  if (!is_repair && !skip_reason_.empty() && seq < from) return true;
+  if (!is_repair && skip_reason_ && seq < from) return true;
   update_redaction_rules(writer);
-  const bool is_first_commit = writer.durable_seq() == 0;
-  const Seq gap_from = is_first_commit ? 1 : from;
-  const std::uint64_t missing = seq >= gap_from ? (seq - gap_from + 1) % store::kSeqJump : 0;
   const bool is_import = !is_repair && seq == task_.follow().imported_seq();
-  const Gap gap = is_import   ? Gap{"state imported from another Xenstore daemon", 0}
-                  : is_repair ? Gap{"the repository was damaged", 0}
-                              : explain_gap(from, missing);
-  // A history that begins with an import has no gap.
-  const bool has_gap = !is_import || !is_first_commit;
+  const Gap gap = explain_gap(writer, from, seq);
   const auto added =
-      writer.add_snapshot(snapshot->tree, seq, snapshot->time_us, has_gap ? gap_from : 0, seq,
-                          gap.records, gap.reason, domain_instances(snapshot->system),
+      writer.add_snapshot(snapshot->tree, seq, snapshot->time_us, gap.from, seq, gap.records,
+                          gap.reason, domain_instances(snapshot->system),
                           {.state = &snapshot->system, .keeps_connections = !is_import});
   if (!added) return fail(added.error());
   snapshot.reset();  // Publishing needs memory too.
   if (!publish(writer)) return false;
-  daemon_.log(kInfo, is_import || is_repair
+  daemon_.log(kInfo, is_import || is_repair || gap.from == 0
                          ? fmt::format("history: recorded the {} state at #{}",
                                        is_import ? "imported" : "current", seq)
                          : fmt::format("history: recorded #{}..#{} as a single gap commit ({})",
-                                       gap_from, seq, gap.reason));
+                                       gap.from, seq, gap.reason));
   resync_from_ = 0;
   report_progress(writer);
   return true;
@@ -486,10 +535,12 @@ bool Follower::run_writer() {
   if (awaits_space_) next_expiry_ = Clock::now() + kSuspendedExpiryInterval;
   auto writer = store::open_history_writer(keep_free_env_, options_);
   if (!writer) return fail(writer.error());
+  if (const auto recorded = record_lost_repository(**writer); !recorded)
+    return fail(recorded.error());
   if (const pb::Update& state = daemon_.state();
       state.has_last_seq() && (*writer)->durable_seq() > state.last_seq()) {
     // If the journal overtakes the repository, its records still do not apply to that tree.
-    skip_reason_ = "the repository held the history of another state";
+    skip_reason_ = LossCause::kOtherState;
     return fail(Error{
         .message = fmt::format("{} ends at #{}, but the store is at #{}; move the repository aside",
                                options_.repository, (*writer)->durable_seq(), state.last_seq())});
@@ -570,7 +621,7 @@ bool Follower::follow(store::HistoryWriter& writer) {
     if (!recover_lost_aggregate(writer, *tail, scheduler)) return false;
     writer.set_lag(scheduler.lag().count());
     if (execute_command(writer)) scheduler.request_publish();
-    const auto batch_result = !skip_reason_.empty() || writer.needs_snapshot()
+    const auto batch_result = skip_reason_ || writer.needs_snapshot()
                                   ? BatchResult::kGap
                                   : read_records(writer, *tail, scheduler);
     if (!batch_result) return fail(batch_result.error());

@@ -13,6 +13,7 @@
 #include "daemon/history/follower/daemon_link.hh"
 #include "store/base/keep_free.hh"
 #include "store/base/result.hh"
+#include "store/history/format/loss_cause.hh"
 #include "store/history/writer/history_options.hh"
 
 namespace vxs::store {
@@ -42,9 +43,11 @@ class Follower {
     kEnd,   ///< All durable records have been read.
     kGap,   ///< The next records cannot be committed individually; see handle_gap().
   };
+  /// The description of a snapshot commit.
   struct Gap {
-    std::string_view reason;
-    std::uint64_t records = 0;  ///< Number of records that have no commit.
+    std::string reason;
+    Seq from = 0;               ///< The first missing record; 0 if none is missing.
+    std::uint64_t records = 0;  ///< The number of missing records; 0 if it is unknown.
   };
 
   /// Creates and locks the repository's directory, and confines the process to it.
@@ -84,7 +87,12 @@ class Follower {
   bool handle_gap(store::HistoryWriter& writer, const store::JournalTail& tail);
   bool write_reset_commit(store::HistoryWriter& writer, Seq from, Seq reset_seq);
   bool write_gap_commit(store::HistoryWriter& writer, Seq from);
-  [[nodiscard]] Gap explain_gap(Seq from, std::uint64_t missing) const;
+  /// Returns why the records from `from` to `to` are missing.
+  [[nodiscard]] store::LossCause find_gap_cause(const store::HistoryWriter& writer, Seq from,
+                                                Seq to) const;
+  [[nodiscard]] Gap explain_gap(const store::HistoryWriter& writer, Seq from, Seq to) const;
+  /// Records that the previous run's repository is gone, if no gap commit will show that.
+  Result<void> record_lost_repository(const store::HistoryWriter& writer);
 
   /// Logs quota warnings and passes the writer's progress and statistics to the daemon.
   void report_progress(store::HistoryWriter& writer);
@@ -141,8 +149,8 @@ class Follower {
   /// A suspension has been logged, and no write has succeeded since.
   bool is_suspension_logged_ = false;
   Seq resync_from_;
-  /// If not empty, the reason for replacing the next records with a gap commit.
-  std::string_view skip_reason_;
+  /// If set, the reason for replacing the next records with a gap commit.
+  std::optional<store::LossCause> skip_reason_;
   /// The journal's last durable record when the latest suspension ended.
   Seq suspended_until_seq_ = 0;
   std::optional<Snapshot> aggregate_snapshot_;  ///< See recover_lost_aggregate().

@@ -151,7 +151,7 @@ std::string format_snapshot(std::string_view subject, const SnapshotParts& parts
   (parts.has_commit ? message.after_seq : message.seq) = parts.seq;
   if (parts.gap_from != 0) {
     message.gap = RecordRange{.first = parts.gap_from, .last = parts.gap_to};
-    message.missing_changes = parts.changes;
+    if (parts.changes != 0) message.missing_changes = parts.changes;
   }
   return message.format();
 }
@@ -320,6 +320,7 @@ std::string make_snapshot_message(const SnapshotParts& parts) {
 
 std::string make_reset_message(const SnapshotParts& parts) {
   return format_snapshot(std::string(kResetTag) + "empty tree at #" + std::to_string(parts.seq) +
+                             (parts.gap_from == 0 ? "" : " (earlier changes may be missing)") +
                              ": " + protocol::escaped(parts.reason),
                          parts);
 }

@@ -93,7 +93,7 @@ struct SnapshotParts {
   std::int64_t time_us = 0;
   Seq gap_from = 0;  ///< First missing record; 0 if there is no gap.
   Seq gap_to = 0;
-  std::uint64_t changes = 0;
+  std::uint64_t changes = 0;  ///< The number of missing records; 0 if it is unknown.
   std::string_view reason;
   std::string_view boot_id;
 };

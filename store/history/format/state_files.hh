@@ -8,7 +8,7 @@
 namespace vxs::store {
 
 inline constexpr auto kStateFiles = std::to_array<std::string_view>(
-    {"epochs", "epochs-copy", "last-gap", "last-seq", "obsolete", "over-quota", "redact-rules",
+    {"epochs", "epochs-copy", "last-seq", "missing", "obsolete", "over-quota", "redact-rules",
      "repack-state", "repair-state", "socket"});
 
 }  // namespace vxs::store

@@ -2,8 +2,13 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <utility>
+
 #include "store/base/time_text.hh"
+#include "store/history/git/repository_files.hh"
 #include "store/history/reader/revision.hh"
+#include "store/state/seq_jump.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -15,12 +20,96 @@ bool overlaps_query(const ExpiredRange& range, const ChainQuery& query) {
          (!query.until_us || !range.start_us || *range.start_us < *query.until_us);
 }
 
+std::vector<MissingPeriod> recorded_periods(const Repository& repository) {
+  const auto env = make_posix_env();
+  RepositoryFiles files(*env, repository.path(), false);
+  return read_missing_periods(files);
+}
+
+/// Divides the range before a boundary by its causes.
+std::vector<MissingPeriod> split_by_cause(const Repository& repository, const ExpiredRange& range) {
+  std::vector<MissingPeriod> known = recorded_periods(repository);
+  // Even a clone shows the damage that has destroyed a head.
+  const auto stored = parse_commit(
+      range.boundary, repository.object(range.boundary, GIT_OBJECT_COMMIT).value_or(""));
+  if (stored && stored->message.gap &&
+      cause_of_reason(stored->message.reason) == LossCause::kDamage)
+    add_missing_period(known, {LossCause::kDamage, stored->message.gap->first, range.last_seq});
+  std::ranges::sort(known, {}, &MissingPeriod::first);
+
+  std::vector<MissingPeriod> periods;
+  Seq next = std::max<Seq>(range.first_seq, 1);
+  std::int64_t start_us = range.start_us.value_or(0);
+  const auto extend = [&](LossCause cause, Seq last, std::int64_t end_us) {
+    if (last >= range.last_seq) end_us = range.end_us;
+    last = std::min(last, range.last_seq);
+    if (last < next) return;
+    periods.push_back(
+        {cause, std::exchange(next, last + 1), last, std::exchange(start_us, end_us), end_us});
+  };
+  for (const MissingPeriod& period : known) {
+    if (!removes_epochs(period.cause) || period.last < next) continue;
+    if (period.first > next) extend(LossCause::kUnknown, period.first - 1, period.start_us);
+    if (start_us == 0) start_us = period.start_us;
+    extend(period.cause, period.last, period.end_us);
+  }
+  extend(LossCause::kUnknown, range.last_seq, range.end_us);
+  return periods;
+}
+
+/// Sets the periods of a range before a boundary.
+void add_causes(const Repository& repository, const ChainQuery& query, bool is_on_failed,
+                ExpiredRange& range) {
+  range.periods = split_by_cause(repository, range);
+  std::vector<MissingPeriod> relevant;
+  for (const MissingPeriod& period : range.periods) {
+    // The boundaries of `failed` do not coincide with the ends of the epochs.
+    if (is_on_failed && period.cause == LossCause::kUnknown) continue;
+    const ExpiredRange part{.first_seq = period.first,
+                            .last_seq = period.last,
+                            .start_us = period.start_us,
+                            .end_us = period.end_us};
+    if (overlaps_query(part, query)) relevant.push_back(period);
+  }
+  if (!relevant.empty()) range.periods = std::move(relevant);
+}
+
+/// The KeyPruner of a search for the commits that list no changes.
+std::optional<std::size_t> prune_all_but_root(const CommitKey& key) {
+  if (key.kind != CommitKey::Kind::kSubtree) return 0;
+  return key.text.size() < 2 ? std::nullopt : std::optional<std::size_t>(2);
+}
+
 }  // namespace
 
+std::vector<LossCause> ExpiredRange::causes() const {
+  std::vector<LossCause> found;
+  for (const MissingPeriod& period : periods) {
+    if (std::ranges::count(found, period.cause) == 0) found.push_back(period.cause);
+  }
+  if (found.empty()) found.push_back(LossCause::kUnknown);
+  return found;
+}
+
+bool ExpiredRange::has_expired() const {
+  return std::ranges::all_of(
+      causes(), [](LossCause cause) { return loss_info(cause).kind == LossKind::kExpiry; });
+}
+
+std::string ExpiredRange::reason() const {
+  std::string reasons;
+  for (const LossCause cause : causes())
+    reasons.append(reasons.empty() ? "" : ", ").append(loss_info(cause).reason);
+  return reasons;
+}
+
 std::string ExpiredRange::describe() const {
-  const std::string end = fmt::format("#{} at {}", last_seq, format_local_time(end_us));
-  if (!start_us) return "older history has expired, up to " + end;
-  return fmt::format("history has expired after #{} at {}, up to {}", first_seq - 1,
+  const char* const removal = has_expired() ? "history has expired" : "history is missing";
+  const char* const loss = is_gap ? "changes may be missing" : removal;
+  const std::string end =
+      fmt::format("#{} at {} ({})", last_seq, format_local_time(end_us), reason());
+  if (!start_us) return fmt::format("older {}, up to {}", loss, end);
+  return fmt::format("{} after #{} at {}, up to {}", loss, first_seq - 1,
                      format_local_time(*start_us), end);
 }
 
@@ -44,9 +133,99 @@ Result<std::vector<ExpiredRange>> find_expired(const Repository& repository, con
       range.first_seq = before.seq + 1;
       range.start_us = before.time_us;
     }
-    if (overlaps_query(range, query)) ranges.push_back(range);
+    if (!overlaps_query(range, query)) continue;
+    add_causes(repository, query, repository.failed_head() == newest, range);
+    ranges.push_back(std::move(range));
   }
   return ranges;
+}
+
+Result<std::optional<ExpiredRange>> find_gap_before(const Repository& repository,
+                                                    const HistoryCommit& commit) {
+  const CommitMessage& message = commit.message;
+  if ((!message.gap && !message.is_reset()) || commit.is_boundary() ||
+      commit.source().is_ingested())
+    return std::nullopt;
+  CommitHead before{};
+  if (!commit.parents.empty()) before = VXS_TRY(read_commit_head(repository, commit.parents[0]));
+  MissingPeriod period{.cause = cause_of_reason(message.reason),
+                       .first = before.seq + 1,
+                       .last = commit.seq() - 1,
+                       .end_us = commit.time_us};
+  if (message.gap) {
+    period.first = message.gap->first;
+    period.last = message.gap->last;
+  } else if (!seq_distance(before.seq, commit.seq()).has_jump) {
+    return std::nullopt;
+  } else if (message.reason == kRebootReason) {
+    period.cause = LossCause::kUncleanShutdown;  // In 0.3.0, the jump is the only sign of it.
+  }
+  // A commit without a record of its own may have been written during the gap.
+  while (before.is_after_seq && !before.is_boundary && !before.first_parent.is_null())
+    before = VXS_TRY(read_commit_head(repository, before.first_parent));
+  period.start_us = before.time_us;
+  return ExpiredRange{
+      .boundary = commit.id,
+      .first_seq = period.first,
+      .last_seq = period.last,
+      .start_us = commit.parents.empty() ? std::nullopt : std::optional(before.time_us),
+      .end_us = commit.time_us,
+      .is_gap = true,
+      .periods = {period}};
+}
+
+Result<bool> ends_all_domains(const Repository& repository, const HistoryCommit& commit) {
+  if (!commit.message.gap || commit.message.is_reset()) return commit.message.is_reset();
+  if (commit.is_boundary() || commit.parents.empty() || commit.source().is_ingested()) return false;
+  const HistoryCommit parent = VXS_TRY(read_commit(repository, commit.parents[0]));
+  return gap_hides_reset(commit.message.reason, commit.message.boot_id, parent.message.boot_id);
+}
+
+Result<std::vector<ExpiredRange>> find_missing(const Repository& repository, const ObjectId& newest,
+                                               const ChainQuery& query) {
+  auto ranges = VXS_TRY(find_expired(repository, newest, query));
+  // A hole between two markers of an idle host.
+  std::erase_if(ranges, [](const ExpiredRange& range) { return range.first_seq > range.last_seq; });
+  // A gap affects both branches, but only `main` shows it. Its commit may follow the query's end.
+  const ObjectId head = VXS_TRY(repository.main_head());
+  std::vector<ObjectId> candidates;
+  const auto is_root = [](const CommitKey& key) {
+    return key.kind == CommitKey::Kind::kSubtree && key.text == "/";
+  };
+  VXS_TRY(walk_index_parts(repository, head,
+                           [&](const IndexPart& part, std::size_t, const CommitIdLookup& id_of) {
+                             const auto found = part.find(is_root, prune_all_but_root);
+                             for (const auto& match : found.matches)
+                               candidates.push_back(id_of(match.commit));
+                             return part.oldest_seq() > query.after_seq &&
+                                    part.committer_time() >= query.since_us.value_or(0) / kSecondUs;
+                           }));
+  for (const ObjectId& id : candidates) {
+    const HistoryCommit commit = VXS_TRY(read_commit(repository, id));
+    auto gap = VXS_TRY(find_gap_before(repository, commit));
+    if (gap && overlaps_query(*gap, query)) ranges.push_back(*std::move(gap));
+  }
+  std::ranges::stable_sort(ranges, std::greater<>(), &ExpiredRange::last_seq);
+  return ranges;
+}
+
+Result<std::vector<MissingPeriod>> list_missing_periods(const Repository& repository) {
+  std::vector<MissingPeriod> periods;
+  const auto head = repository.main_head();
+  if (!head && head.error().kind == Error::Kind::kNotFound) return periods;
+  if (!head) return tl::unexpected(head.error());
+  const auto ranges = VXS_TRY(find_missing(repository, *head));
+  for (const ExpiredRange& range : ranges)
+    periods.insert(periods.end(), range.periods.begin(), range.periods.end());
+  for (const MissingPeriod& gap : recorded_periods(repository)) {
+    const auto hides_gap = [&](const ExpiredRange& range) {
+      return !range.is_gap && range.first_seq <= gap.last && gap.last <= range.last_seq;
+    };
+    if (!removes_epochs(gap.cause) && (gap.last == 0 || std::ranges::any_of(ranges, hides_gap)))
+      periods.push_back(gap);
+  }
+  std::ranges::stable_sort(periods, {}, &MissingPeriod::first);
+  return periods;
 }
 
 Result<std::optional<ExpiredRange>> find_expired_record(const Repository& repository, Seq seq) {

@@ -1,4 +1,4 @@
-// The boundaries of the history: the commits in the file `shallow`, whose parents have expired.
+// The boundaries of the history: the commits in the file `shallow`, whose parents are missing.
 //
 // A boundary is only a state, because its own change cannot be compared with a parent. Readers
 // therefore see a snapshot in its place, with the same ID, tree, sequence number and time, but no
@@ -12,29 +12,58 @@
 #include <vector>
 
 #include "store/base/result.hh"
+#include "store/history/format/missing_periods.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/repository.hh"
 
 namespace vxs::store::reader {
 
-/// The changes that are missing before a boundary. Times are microseconds since 1970.
+/// The changes that are missing before a boundary or a gap commit. Times are microseconds since
+/// 1970.
 struct ExpiredRange {
   ObjectId boundary{};
   Seq first_seq = 0, last_seq = 0;         ///< Inclusive. `first_seq` is 0 unless this is a hole.
   std::optional<std::int64_t> start_us{};  ///< For a hole, the time of the commit before it.
   std::int64_t end_us = 0;                 ///< The time of the boundary.
+  bool is_gap = false;  ///< Any changes in the range were never recorded; there may have been none.
+  /// The parts of the range that overlap the query, with their causes, oldest first.
+  std::vector<MissingPeriod> periods{};
 
-  /// Returns a sentence such as "older history has expired, up to #17 at 2026-11-22 07:24:05".
+  /// The distinct causes of `periods`; kUnknown if there are none.
+  [[nodiscard]] std::vector<LossCause> causes() const;
+  /// Describes causes().
+  [[nodiscard]] std::string reason() const;
+  /// Returns true if max-size and max-age are the only causes.
+  [[nodiscard]] bool has_expired() const;
+  /// Returns a sentence such as "older history has expired, up to #17 at TIME (REASON)".
   [[nodiscard]] std::string describe() const;
 };
 
-/// Returns the expired ranges of the chain from `newest` that overlap the sequence numbers and
+/// Returns the removed ranges of the chain from `newest` that overlap the sequence numbers and
 /// times of `query`, newest first. This is cheap after a walk with the same bounds. Errors: kIo.
 [[nodiscard]] Result<std::vector<ExpiredRange>> find_expired(const Repository& repository,
                                                              const ObjectId& newest,
                                                              const ChainQuery& query = {});
 
-/// Returns the expired range of `main` that contains the record `seq`, if any. Errors: kIo.
+/// Like find_expired(), but also returns the gaps. Errors: kIo.
+[[nodiscard]] Result<std::vector<ExpiredRange>> find_missing(const Repository& repository,
+                                                             const ObjectId& newest,
+                                                             const ChainQuery& query = {});
+
+/// Returns the gap that `commit` ends, if any. Excludes boundaries, and the gaps of an ingested
+/// history, which its caveats describe. Errors: kIo.
+[[nodiscard]] Result<std::optional<ExpiredRange>> find_gap_before(const Repository& repository,
+                                                                  const HistoryCommit& commit);
+
+/// Returns true if `commit` is a reset, or a gap commit that hides one. Errors: kIo.
+[[nodiscard]] Result<bool> ends_all_domains(const Repository& repository,
+                                            const HistoryCommit& commit);
+
+/// Returns every period that `main` lacks, oldest first. This includes the recorded gaps whose
+/// commits have been removed since. Errors: kIo.
+[[nodiscard]] Result<std::vector<MissingPeriod>> list_missing_periods(const Repository& repository);
+
+/// Returns the removed range of `main` that contains the record `seq`, if any. Errors: kIo.
 [[nodiscard]] Result<std::optional<ExpiredRange>> find_expired_record(const Repository& repository,
                                                                       Seq seq);
 

@@ -55,14 +55,14 @@ std::string format_boundary_snapshot(const CommitHead& boundary, const ParsedCom
                         .time_us = boundary.time_us,
                         .reason = kBoundaryReason,
                         .boot_id = boot_id_trailer(stored.message)};
-  std::string subject = fmt::format("snapshot: history up to #{} has expired", boundary.seq);
+  std::string subject = fmt::format("snapshot: history up to #{} is missing", boundary.seq);
   std::vector<ObjectId> parents;
   if (before) {
     parents.push_back(before->id);
     message.gap =
         RecordRange{.first = std::min(before->seq + 1, boundary.seq), .last = boundary.seq};
     subject =
-        fmt::format("gap: history from #{} to #{} has expired", message.gap->first, boundary.seq);
+        fmt::format("gap: history from #{} to #{} is missing", message.gap->first, boundary.seq);
   }
   if (boundary.gap)
     subject += fmt::format(" ({})", find_trailer(stored.message, TrailerKey::kReason));

@@ -19,7 +19,7 @@
 namespace vxs::store::reader {
 
 /// The `Reason:` of the snapshot that stands for a boundary (boundary.hh). It is never stored.
-inline constexpr std::string_view kBoundaryReason = "older history has expired";
+inline constexpr std::string_view kBoundaryReason = "older history is missing";
 
 /// A trailer as text, for display.
 struct DisplayedTrailer {

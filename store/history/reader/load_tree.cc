@@ -1,5 +1,6 @@
 #include "store/history/reader/load_tree.hh"
 
+#include <algorithm>
 #include <utility>
 
 #include "protocol/credentials.hh"
@@ -123,7 +124,7 @@ Result<Seq> load_tree_from_history(const std::string& repository, PermTable& per
     return io_error(
         "cannot load the tree from the history: the head of main has no sequence number");
   const reader::TreeView view(opened, head.tree);
-  const Seq seq = head.seq + kSeqJump;
+  const Seq seq = std::max(head.seq, newest_history_seq(*env, repository).value_or(0)) + kSeqJump;
   VXS_TRY(TreeLoader(view, perms, tree, seq, missing, older).load());
   return seq;
 }

@@ -160,7 +160,7 @@ Result<ObjectId> Repository::expand(const std::string& hex) const {
   }
   if (error != 0) {
     return not_found(fmt::format("cannot find commit {}{}", hex,
-                                 shallow_.empty() ? "" : ": it may have expired"));
+                                 shallow_.empty() ? "" : ": it may have been removed"));
   }
   return from_git(full);
 }
@@ -172,7 +172,7 @@ Result<std::string> Repository::object(const ObjectId& id, git_object_t type) co
     std::string cause = git_last_message();
     const auto shallow = RepositoryFiles(*env_, path_, false).read_shallow();
     if (shallow && *shallow != shallow_at_open_) {
-      cause = "older history has expired during this command; run it again";
+      cause = "older history was removed during this command; run it again";
     }
     return io_error(
         fmt::format("cannot read {} {} in {}: {}", type_name(type), id.hex(), path_, cause));

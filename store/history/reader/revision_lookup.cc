@@ -243,8 +243,8 @@ Result<Revision> parse_revision(const Repository& repository, std::string_view t
   for (const auto& [parent, count] : *steps) {
     for (std::uint32_t i = 0; commit && i < count; ++i) {
       if (commit->is_boundary) {
-        return not_found(fmt::format("cannot resolve '{}': the history before #{} has expired",
-                                     text, commit->seq));
+        return not_found(fmt::format("cannot resolve '{}': the history before #{} is missing", text,
+                                     commit->seq));
       }
       const ObjectId next = parent == 1 ? commit->first_parent : commit->second_parent;
       if (parent > 2 || next.is_null()) {

@@ -16,6 +16,7 @@
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/message_parts.hh"
 #include "store/history/git/tree_object.hh"
+#include "store/history/reader/boundary.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/name_search.hh"
@@ -57,9 +58,12 @@ std::string linked_uuid_in(const TreeView& tree, DomId domid) {
 }
 
 tl::unexpected<Error> vm_not_found(const Repository& repository, std::string_view text) {
-  return not_found(fmt::format("cannot find VM '{}' in the history{}", text,
-                               repository.shallow().empty() ? "" : " (older history has expired)"),
-                   "run 'vxs vms' to list VMs (names come from /local/domain/N/name)");
+  const auto missing = repository.main_head().and_then(
+      [&](const ObjectId& head) { return find_missing(repository, head); });
+  return not_found(
+      fmt::format("cannot find VM '{}' in the history{}", text,
+                  missing && !missing->empty() ? "; " + missing->front().describe() : ""),
+      "run 'vxs vms' to list VMs (names come from /local/domain/N/name)");
 }
 
 /// A parsed VM argument. Unset fields match any VM.
@@ -205,7 +209,7 @@ class InstanceFinder {
           if (commit.event() == Op::kRefused) return true;
           const TreeView tree(repository_, commit.tree);
           std::optional<DomId> domid;
-          if (commit.is_boundary()) {
+          if (commit.is_boundary() || commit.message.gap) {
             const auto existing = find_at_boundary(commit.tree);
             if (!existing) {
               from = tl::make_unexpected(existing.error());
@@ -254,7 +258,7 @@ class InstanceFinder {
       // records.
       const Seq seq = commit.message.newest_seq();
       if (seq <= instance.from_seq) return false;
-      if (commit.is_boundary() &&
+      if ((commit.is_boundary() || commit.message.gap || commit.message.is_reset()) &&
           !instance_exists({repository_, commit.tree}, instance).value_or(true))
         instance.to_seq = seq;
       if (std::ranges::any_of(parse_requests(commit).requests, is_removal))

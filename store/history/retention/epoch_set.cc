@@ -158,7 +158,8 @@ Result<void> EpochSet::restart_after(const EpochBoundary& lost) {
   epochs_.back().end = lost;
   epochs_.back().is_set_aside = true;
   epochs_.push_back({.number = current().number + 1, .start = {.seq = std::max<Seq>(lost.seq, 1)}});
-  return apply();
+  return apply_removal("set aside",
+                       std::array{MissingPeriod::of(ended().back(), LossCause::kDamage)});
 }
 
 Result<void> EpochSet::set_start(const EpochBoundary& start) {
@@ -166,20 +167,45 @@ Result<void> EpochSet::set_start(const EpochBoundary& start) {
   return apply();
 }
 
-Result<void> EpochSet::drop(const std::set<EpochNumber>& numbers, LossCause /*cause*/) {
+Result<void> EpochSet::drop(const std::set<EpochNumber>& numbers, LossCause cause) {
   if (VXS_TRY(needs_adoption()))
     return io_error("cannot expire history: another program has moved its objects");
+  std::vector<MissingPeriod> periods;
+  for (const Epoch& epoch : ended()) {
+    if (numbers.contains(epoch.number))
+      periods.push_back(MissingPeriod::of(epoch, epoch.is_set_aside ? LossCause::kDamage : cause));
+  }
   std::erase_if(epochs_, [&numbers, newest = current().number](const Epoch& epoch) {
     return epoch.number != newest && numbers.contains(epoch.number);
   });
-  return apply();
+  return apply_removal("deleted", periods);
 }
 
 Result<void> EpochSet::set_aside(const std::set<EpochNumber>& numbers) {
+  std::vector<MissingPeriod> periods;
   for (Epoch& epoch : epochs_) {
-    if (&epoch != &current() && numbers.contains(epoch.number)) epoch.is_set_aside = true;
+    if (&epoch == &current() || !numbers.contains(epoch.number) || epoch.is_set_aside) continue;
+    epoch.is_set_aside = true;
+    periods.push_back(MissingPeriod::of(epoch, LossCause::kDamage));
   }
-  return apply();
+  return apply_removal("set aside", periods);
+}
+
+Result<void> EpochSet::apply_removal(std::string_view verb,
+                                     std::span<const MissingPeriod> periods) {
+  // The record comes first, so that a crash cannot lose it, unless it might take the last blocks
+  // that the removal needs. Without it, readers report an unknown reason.
+  constexpr std::uint64_t kAmpleBytes = 256U << 10U;
+  const DiskSpace space = files_.env().space(files_.path());
+  const bool is_recorded =
+      (space.total == 0 || space.free >= kAmpleBytes) && record_missing_periods(files_, periods);
+  VXS_TRY(write_epochs(files_, epochs_));
+  for (const MissingPeriod& period : periods) {
+    if (log_) log_(fmt::format("history: {} an epoch with {}", verb, period.describe()));
+  }
+  auto applied = apply();
+  if (!is_recorded) (void)record_missing_periods(files_, periods);
+  return applied;
 }
 
 Result<void> EpochSet::apply() {

@@ -13,10 +13,11 @@
 #include <set>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "store/history/format/epochs.hh"
-#include "store/history/format/loss_cause.hh"
+#include "store/history/format/missing_periods.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/retention/pack_compactor.hh"
@@ -26,10 +27,17 @@ namespace vxs::store {
 /// Not thread-safe. Methods fail with kIo, after which the object must be discarded.
 class EpochSet {
  public:
-  /// Each removed pin is reported in `warnings`. The references must outlive this object.
+  using Log = std::function<void(const std::string&)>;
+
+  /// Each removed pin is reported in `warnings`, and each removed epoch to `log`, which may be
+  /// empty. The references must outlive this object.
   EpochSet(RepositoryFiles& files, ObjectStore& objects, PackCompactor& compactor,
-           std::vector<std::string>& warnings)
-      : files_(files), objects_(objects), compactor_(compactor), warnings_(warnings) {}
+           std::vector<std::string>& warnings, Log log)
+      : files_(files),
+        objects_(objects),
+        compactor_(compactor),
+        warnings_(warnings),
+        log_(std::move(log)) {}
 
   /// Loads the list. If it does not describe the repository, for example in a clone or after a
   /// fetch, adopts all objects as one epoch. REQUIRES: the compactor is open.
@@ -79,6 +87,8 @@ class EpochSet {
 
   /// Saves the list, and makes the repository match it.
   Result<void> apply();
+  /// Like apply(), but also records and logs the periods that this removes.
+  Result<void> apply_removal(std::string_view verb, std::span<const MissingPeriod> periods);
   Result<void> update_refs(const Refs& epoch_refs);
   Result<void> remove_packs();
   Result<void> remove_loose_objects();
@@ -88,6 +98,7 @@ class EpochSet {
   ObjectStore& objects_;
   PackCompactor& compactor_;
   std::vector<std::string>& warnings_;
+  Log log_;
   std::vector<Epoch> epochs_;
   std::map<EpochNumber, std::uint64_t> set_aside_bytes_;
 };

@@ -2,12 +2,13 @@
 #include "protocol/path.hh"
 
 #include <array>
+#include <chrono>
 #include <numeric>
 #include <utility>
 #include <variant>
 
 #include "store/history/format/history_source.hh"
-#include "store/history/format/last_gap.hh"
+#include "store/history/format/missing_periods.hh"
 #include "store/history/format/newest_seq.hh"
 #include "store/history/format/op.hh"
 #include "store/history/format/refusal.hh"
@@ -572,14 +573,13 @@ Result<void> CommitWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t 
   if (seq <= branches_.last_seq() && !branches_.head().tree.is_null()) return {};
   VXS_TRY(prepare_shadow());
   VXS_TRY(flush_squash());
-  if (gap_from != 0) {
-    const LastGap gap{time_us, gap_from, gap_to, std::string(reason)};
-    VXS_TRY(gap.write(files_));
-  }
+  if (gap_from != 0) VXS_TRY(record_gap(cause_of_reason(reason), gap_from, gap_to, time_us));
   // This boot's start record, which normally sets the boot ID, may have been skipped.
   const std::string previous_boot_id = branches_.boot_id();
   branches_.use_own_boot_id();
   watches.keeps_connections &= previous_boot_id == branches_.boot_id();
+  if (gap_from != 0 && gap_hides_reset(reason, branches_.boot_id(), previous_boot_id))
+    VXS_TRY(clear_shadow());
   VXS_TRY(import_tree(tree, seq, domains));
   VXS_TRY(watches_.add_snapshot(watches, seq, time_us));
   const auto root = VXS_TRY(flush_with_watches());
@@ -592,6 +592,22 @@ Result<void> CommitWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t 
                                            .reason = reason,
                                            .boot_id = branches_.boot_id()}));
   return {};
+}
+
+Result<void> CommitWriter::clear_shadow() {
+  shadow_ready_ = false;
+  return watch_log_.keep_across([this] {
+    shadow_.start_empty();
+    return Result<void>{};
+  });
+}
+
+Result<void> CommitWriter::record_gap(LossCause cause, Seq first, Seq last, std::int64_t end_us) {
+  // After a pause, this can be long after the end of the gap.
+  const std::int64_t now_us =
+      std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+  return record_missing_periods(files_,
+                                std::array{MissingPeriod{cause, first, last, 0, end_us, now_us}});
 }
 
 Result<void> CommitWriter::add_gap(Seq seq, std::int64_t time_us, std::string_view reason) {
@@ -607,38 +623,36 @@ Result<void> CommitWriter::add_gap(Seq seq, std::int64_t time_us, std::string_vi
   return {};
 }
 
-Result<void> CommitWriter::add_reset(const StartRecord& start, Seq from) {
+Result<void> CommitWriter::add_reset(const StartRecord& start, Seq from, LossCause cause) {
   if (start.seq <= branches_.last_seq()) return {};
   VXS_TRY(prepare_shadow());
   VXS_TRY(aggregate_.empty() ? flush_squash() : write_aggregate(aggregate_, start.time_us));
   const std::string previous_boot_id = branches_.boot_id();
   branches_.set_boot_id(sanitise_name(start.boot_id));
-  shadow_ready_ = has_lost_aggregate_ = false;
+  has_lost_aggregate_ = false;
   aggregate_.clear();
   vm_names_.clear();
-  VXS_TRY(watch_log_.keep_across([this] {
-    shadow_.start_empty();
-    return Result<void>{};
-  }));
+  VXS_TRY(clear_shadow());
   watches_.add_reset(start.seq, start.time_us);
   const auto root = VXS_TRY(flush_with_watches());
-  const std::uint64_t lost_records = (start.seq - from) % kSeqJump;
-  std::string_view reason = "host rebooted";
+  std::string reason(kRebootReason);
   if (branches_.head().commit.is_null()) {
-    reason = "earlier history is unavailable";
+    reason = kFirstResetReason;
   } else if (previous_boot_id == branches_.boot_id()) {
-    reason = "journal and checkpoints were lost";
+    reason = loss_info(LossCause::kJournalLost).reason;
   }
-  if (lost_records != 0) {
-    const LastGap gap{start.time_us, from, start.seq - 1, std::string(reason)};
-    VXS_TRY(gap.write(files_));
+  const SeqDistance lost = seq_distance(from, start.seq);
+  if (lost.records != 0) {
+    if (cause != LossCause::kUnknown && cause_of_reason(reason) == LossCause::kUnknown)
+      reason.append("; ").append(loss_info(cause).reason);
+    VXS_TRY(record_gap(cause_of_reason(reason), from, start.seq - 1, start.time_us));
   }
   add_daemon_commit(root, start.seq, start.time_us,
                     make_reset_message({.seq = start.seq,
                                         .time_us = start.time_us,
-                                        .gap_from = lost_records == 0 ? 0 : from,
+                                        .gap_from = lost.records == 0 ? 0 : from,
                                         .gap_to = start.seq - 1,
-                                        .changes = lost_records,
+                                        .changes = lost.has_jump ? 0 : lost.records,
                                         .reason = reason,
                                         .boot_id = branches_.boot_id()}));
   shadow_ready_ = true;

@@ -14,6 +14,7 @@
 #include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/domain_file.hh"
+#include "store/history/format/loss_cause.hh"
 #include "store/history/format/message_builder.hh"
 #include "store/history/format/redaction.hh"
 #include "store/history/git/object_store.hh"
@@ -60,7 +61,7 @@ class CommitWriter {
                                           std::span<const DomainSnapshot> domains = {},
                                           WatchSnapshot watches = {});
   [[nodiscard]] Result<void> add_gap(Seq seq, std::int64_t time_us, std::string_view reason);
-  [[nodiscard]] Result<void> add_reset(const StartRecord& start, Seq from);
+  [[nodiscard]] Result<void> add_reset(const StartRecord& start, Seq from, LossCause cause);
   /// Adds a commit at which an epoch can start without keeping the last change in its message.
   /// REQUIRES: `main` has a commit.
   [[nodiscard]] Result<void> add_epoch_marker(std::int64_t time_us);
@@ -142,6 +143,10 @@ class CommitWriter {
   /// Writes the full tree to the open pack and makes it the shadow tree, which the caller must
   /// flush.
   Result<void> import_tree(const Tree& tree, Seq seq, std::span<const DomainSnapshot> domains);
+  /// Empties the shadow tree, apart from the watch log.
+  Result<void> clear_shadow();
+  /// Adds a gap to the record of missing periods.
+  Result<void> record_gap(LossCause cause, Seq first, Seq last, std::int64_t end_us);
   /// Splits each directory that has grown too large into buckets, with one commit per directory.
   Result<void> add_splits(Seq seq, std::int64_t time_us);
   /// Appends a commit with the given message to `main`, with the daemon as its author.

@@ -52,6 +52,8 @@ struct HistoryOptions {
   /// The cache grows to this size only if the working set needs it (ShadowTree::trim()), and may
   /// exceed it while a commit is written.
   std::size_t cache_bytes = 8U << 20U;
+  /// Receives a message for each epoch that is deleted or set aside. May be empty.
+  std::function<void(const std::string&)> log_removal{};
   /// Packs larger than this are built in a file under vxenstored/tmp instead of in memory.
   std::size_t pack_bytes = 3U << 20U;
   /// Set when the daemon is waiting for the writer to finish. The writer still publishes, but

@@ -49,7 +49,7 @@ Result<void> HistoryWriter::open_parts() {
   objects_ = VXS_TRY(ObjectStore::open(options_.repository));
   objects_->pack().spool_to(files_.spool("open", options_.pack_bytes));
   compactor_.emplace(files_, *objects_);
-  epochs_.emplace(expiry_files_, *objects_, *compactor_, warnings_);
+  epochs_.emplace(expiry_files_, *objects_, *compactor_, warnings_, options_.log_removal);
   repair_.emplace(files_, *objects_, *compactor_, *epochs_, warnings_);
   indexer_.emplace(files_, *objects_);
   branches_.emplace(files_, *objects_, options_.host, options_.boot_id,
@@ -211,10 +211,10 @@ Result<void> HistoryWriter::add_gap(Seq seq, std::int64_t time_us, std::string_v
   return repair_on_damage(commits_->add_gap(seq, time_us, reason));
 }
 
-Result<void> HistoryWriter::add_reset(const StartRecord& start, Seq from) {
+Result<void> HistoryWriter::add_reset(const StartRecord& start, Seq from, LossCause cause) {
   VXS_TRY(check_accepts_records());
   VXS_TRY(start_epoch_if_old(start.time_us));
-  return repair_on_damage(commits_->add_reset(start, from));
+  return repair_on_damage(commits_->add_reset(start, from, cause));
 }
 
 Result<bool> HistoryWriter::flush_aggregate(std::int64_t time_us) {

@@ -128,8 +128,11 @@ class HistoryWriter {
   [[nodiscard]] Result<void> add_gap(Seq seq, std::int64_t time_us, std::string_view reason);
   /// Adds `start`, a record at which the state was reset, as a commit with the empty tree and the
   /// reason for the reset. Any records from `from` up to but excluding `start` are reported as
-  /// missing. Later records apply to the empty tree.
-  [[nodiscard]] Result<void> add_reset(const StartRecord& start, Seq from);
+  /// missing because of `cause`. Later records apply to the empty tree.
+  [[nodiscard]] Result<void> add_reset(const StartRecord& start, Seq from,
+                                       LossCause cause = LossCause::kUnknown);
+  /// Returns true if the newest record belongs to an earlier boot of the host.
+  [[nodiscard]] bool ends_in_other_boot() const { return branches_->boot_id() != options_.boot_id; }
   /// Exempts the epoch of a published commit from expiry. Errors: kRejected (nothing has changed),
   /// kIo.
   [[nodiscard]] Result<void> pin(const std::string& name, const ObjectId& commit);

@@ -52,7 +52,7 @@ class BoundaryTest(unittest.TestCase):
         result = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
         self.assertIn(result.returncode, (0, 1, 4, 5), result.stderr)
         if result.returncode != 0 and not result.stdout:
-            reason = "no branch 'failed'" if "--failed" in arguments else "expired"
+            reason = "no branch 'failed'" if "--failed" in arguments else "missing"
             self.assertIn(reason, result.stderr, arguments)
         return [json.loads(line) for line in result.stdout.splitlines()]
 
@@ -122,7 +122,7 @@ class BoundaryTest(unittest.TestCase):
             self.assertFalse(truth["exists"])
             return
         [found] = objects
-        self.assertTrue(any("expired" in note["message"] for note in found["notes"]))
+        self.assertTrue(any("is missing" in note["message"] for note in found["notes"]))
         self.assertIsNone(found["start_time"])
         self.assertIn("no earlier request, refusal or crash", found["scope"])
         if found["verdict"] == "unknown":

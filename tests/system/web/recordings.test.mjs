@@ -296,20 +296,20 @@ testRecording(
     await writeFile(`${repository}/shallow`, `${commit}\n`);
     for (const view of ['log', 'writers']) {
       await show(view);
-      await see(`.view.${view} .note.expired`, /History older than .* has expired/);
+      await see(`.view.${view} .note.expired`, /History older than .* is missing/);
     }
     await show('timeline');
     await see('.lane', 'vm02');
-    await see('.note.expired', 'has expired');
+    await see('.note.expired', 'is missing');
     await show('timeline?vm=vm02');
-    await see('.vm-panel .note', 'older history has expired');
+    await see('.vm-panel .note', 'older history is missing');
     for (const [view, fields] of [
       ['log', 'path=/missing'],
       ['tree', `at=${seq - 1}`],
       ['compare', 'from=2'],
     ]) {
       await show(`${view}?${fields}`);
-      await see(`.view.${view} .placeholder`, 'older history has expired');
+      await see(`.view.${view} .placeholder`, 'older history is missing');
     }
   },
 );

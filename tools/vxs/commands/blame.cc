@@ -26,7 +26,7 @@ struct BlameOptions {
 void write_blame_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels,
                       const std::string& text) {
   if (commit.is_boundary()) {
-    out.write(Colour::kDim, fmt::format("{:>8}  {:<26}  {:<14}", "-", "-", "(expired)"));
+    out.write(Colour::kDim, fmt::format("{:>8}  {:<26}  {:<14}", "-", "-", "(missing)"));
     out.write(" " + text + "\n");
     return;
   }

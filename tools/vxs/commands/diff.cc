@@ -46,7 +46,7 @@ Result<store::ObjectId> commit_at_or_oldest(const Context& context,
   if (parsed->to_us >= oldest.time_us && !repository.shallow().empty()) return commit;  // A hole.
   print_error(fmt::format(
       "note: '{}' is older than the history{}; comparing from its first commit, #{} at {}",
-      revision, oldest.is_boundary ? " (older history has expired)" : "", oldest.seq,
+      revision, oldest.is_boundary ? " (older history is missing)" : "", oldest.seq,
       reader::format_local_time(oldest.time_us)));
   return oldest.id;
 }

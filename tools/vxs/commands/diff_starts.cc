@@ -80,7 +80,7 @@ class StartSnapshot {
   /// Reads the nodes as they were when the start ended, before any teardown.
   Result<void> read(const reader::Repository& repository) {
     if (vm_.has_expired_start) {
-      return not_found(fmt::format("cannot compare the start of {}: its history has expired",
+      return not_found(fmt::format("cannot compare the start of {}: its history is missing",
                                    instance_label(vm_)));
     }
     store::ObjectId previous;

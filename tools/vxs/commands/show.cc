@@ -32,7 +32,7 @@ Result<ShowTarget> find_commit(const reader::Repository& repository, const std::
   const auto commit = VXS_TRY(reader::skip_markers(repository, id));
   if (commit.is_boundary && !commit.gap) {
     return not_found(
-        fmt::format("cannot show {}: older history has expired, and only the tree of #{} remains",
+        fmt::format("cannot show {}: older history is missing, and only the tree of #{} remains",
                     text, commit.seq),
         fmt::format("run 'vxs ls --at {}' to list it", commit.seq));
   }
@@ -71,7 +71,7 @@ Result<void> note_expired_started_by(Context& context, const reader::Repository&
   const auto range = VXS_TRY(reader::find_expired_record(repository, first_seq));
   if (!range) return {};
   if (context.json()) {
-    note_expired(context, *range);
+    note_expired(context, {&*range, 1});
   } else {
     context.out.flush();
     print_error("note: the client's parent process is unknown: " + range->describe());

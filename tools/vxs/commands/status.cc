@@ -60,7 +60,7 @@ struct HistoryFiles {
   std::string commit{};      ///< empty if there are no commits
   std::int64_t time_us = 0;  ///< of `commit`
   std::uint64_t packs = 0, size_bytes = 0;
-  std::optional<store::LastGap> last_gap{};
+  std::optional<store::MissingPeriod> last_gap{};
 };
 
 Result<HistoryFiles> inspect_history(const HealthSnapshot& health) {
@@ -92,7 +92,7 @@ Json history_files_json(const HistoryFiles& history, const std::optional<History
       {"commit", or_null(history.commit)},
       {"time", history.commit.empty() ? Json() : Json(reader::format_utc_time(history.time_us))},
       {"last_gap_time",
-       history.last_gap ? Json(reader::format_utc_time(history.last_gap->time_us)) : Json()},
+       history.last_gap ? Json(reader::format_utc_time(history.last_gap->recorded_us)) : Json()},
       {"since", reach ? Json(reader::format_utc_time(reach->usage.since_us)) : Json()},
       {"projected_days", reach && reach->projection ? Json(reach->projection->days) : Json()},
       {"packs", history.packs},
@@ -347,7 +347,7 @@ Result<void> write_history_summary(Context& context, const reader::Repository& r
   row("history",
       fmt::format("{} in {}", source.is_ingested() ? "ingested" : kind, history.repository));
   row("first change", describe(oldest.seq, oldest.time_us) +
-                          (oldest.is_boundary ? "; older history has expired" : ""));
+                          (oldest.is_boundary ? "; older history is missing" : ""));
   row("last change", describe(history.seq, history.time_us));
   row("size", format_size(history.size_bytes));
   row("", fmt::format("Run '{} status' for the status of this host.",

@@ -6,6 +6,7 @@
 #include "store/base/byte_size.hh"
 #include "store/base/duration.hh"
 #include "store/base/plural.hh"
+#include "store/history/reader/boundary.hh"
 #include "tools/vxs/health/history_reach.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -41,20 +42,13 @@ void write_retention_row(Output& out, std::string_view name, const std::string& 
   out.write(text + '\n');
 }
 
-/// Lists the holes, and the epochs that are pinned or damaged.
+/// Lists the epochs that are pinned or damaged.
 void write_notable_epochs(Output& out, const reader::HistoryUsage& usage) {
-  const reader::EpochUsage* previous = nullptr;
   for (const reader::EpochUsage& each : usage.epochs) {
-    if (previous != nullptr && each.epoch.number != previous->epoch.number + 1) {
-      write_retention_row(
-          out, "hole",
-          format_whole_seconds(previous->until_us) + " to " + format_whole_seconds(each.since_us));
-    }
     const std::string text = format_epoch_period(each) + ", " + format_size(each.bytes);
     if (each.epoch.is_set_aside) write_retention_row(out, "damaged", text);
     if (!each.pins.empty())
       write_retention_row(out, "pinned", fmt::format("{}: {}", text, fmt::join(each.pins, ", ")));
-    previous = &each;
   }
 }
 
@@ -80,16 +74,48 @@ void write_retention_text(Output& out, const HistoryReach& reach, const Location
   write_notable_epochs(out, usage);
 }
 
+Json missing_periods_json(std::span<const store::MissingPeriod> periods) {
+  const auto time = [](std::int64_t us) {
+    return us == 0 ? Json() : Json(reader::format_utc_time(us));
+  };
+  Json list = Json::array();
+  for (const store::MissingPeriod& period : periods) {
+    list.push_back({{"first_seq", period.last == 0 ? Json() : Json(period.first)},
+                    {"last_seq", period.last == 0 ? Json() : Json(period.last)},
+                    {"start_time", time(period.start_us)},
+                    {"end_time", time(period.end_us)},
+                    {"cause", snake_case(loss_info(period.cause).name)},
+                    {"reason", loss_info(period.cause).reason}});
+  }
+  return list;
+}
+
+void write_missing_periods(Output& out, std::span<const store::MissingPeriod> periods) {
+  for (const store::MissingPeriod& period : periods) {
+    write_retention_row(
+        out, "missing",
+        fmt::format("{} to {}{}: {}",
+                    period.start_us == 0 ? "up" : format_whole_seconds(period.start_us),
+                    period.end_us == 0 ? "an unknown time" : format_whole_seconds(period.end_us),
+                    period.last == 0 ? "" : fmt::format(" (#{}..#{})", period.first, period.last),
+                    loss_info(period.cause).reason));
+  }
+}
+
 }  // namespace
 
 Result<void> print_history_status(Context& context) {
   const auto location = VXS_TRY(context.source.location());
-  VXS_TRY(open_history(context));  // Waits for recent changes.
+  const auto repository = VXS_TRY(open_history(context));
+  const auto missing = VXS_TRY(reader::list_missing_periods(repository));
   const auto reach = VXS_TRY(HistoryReach::measure(location));
   if (context.json()) {
-    context.out.write(json_line("retention", retention_json(reach, location)));
+    Json json = retention_json(reach, location);
+    json["missing"] = missing_periods_json(missing);
+    context.out.write(json_line("retention", json));
   } else {
     write_retention_text(context.out, reach, location);
+    write_missing_periods(context.out, missing);
   }
   return {};
 }

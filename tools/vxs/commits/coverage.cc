@@ -34,7 +34,7 @@ Result<QueryLimits> find_query_limits(const reader::Repository& repository,
           "this clone has no branch 'failed'; if the original has one, clone it with --mirror");
     }
   }
-  limits.expired = VXS_TRY(reader::find_expired(repository, branch, searched.range()));
+  limits.expired = VXS_TRY(reader::find_missing(repository, branch, searched.range()));
   if (!searched.only_overwrites) return limits;
 
   const auto source = VXS_TRY(reader::history_source(repository));
@@ -75,7 +75,7 @@ Result<void> note_coverage(Context& context, const reader::Repository& repositor
   context.out.flush();
   if (!context.out.is_open()) return {};
   const QueryLimits limits = VXS_TRY(find_query_limits(repository, searched));
-  for (const auto& range : limits.expired) note_expired(context, range);
+  note_expired(context, limits.expired);
   for (const auto& omitted : limits.omitted) note_omitted(context, omitted);
   for (const std::string& note : limits.notes) print_error("note: " + note);
   return {};
@@ -84,7 +84,7 @@ Result<void> note_coverage(Context& context, const reader::Repository& repositor
 tl::unexpected<Error> no_entries(const reader::Repository& repository,
                                  const reader::LogFilter& searched, std::string message) {
   const QueryLimits limits = VXS_TRY(find_query_limits(repository, searched));
-  for (const auto& range : limits.expired) message += "; " + range.describe();
+  append_missing(message, limits.expired);
   for (const auto& omitted : limits.omitted) message += "; " + omitted.describe();
   for (const std::string& note : limits.notes) message += "; " + note;
   return not_found(std::move(message));

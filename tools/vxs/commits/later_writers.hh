@@ -103,7 +103,7 @@ class LaterWriters {
 
   [[nodiscard]] std::string describe_conflict(std::size_t index, std::string_view verb) const {
     if (writers_[index].has_expired)
-      return fmt::format("the node was {} later, in history that has expired", verb);
+      return fmt::format("the node was {} later, in history that is missing", verb);
     const std::string author = author_name(writers_[index]);
     if (author == author_name(writers_.back())) return {};
     return fmt::format("{} {} the node later, in #{}", author, verb, writers_[index].seq);

@@ -30,7 +30,7 @@ Result<Collision> look_up_collision(Collision collision, const reader::HistoryCo
       return tl::make_unexpected(record.error());
     }
     const auto range = VXS_TRY(reader::find_expired_record(labels.repository(), *collision.seq));
-    collision.has_expired = range.has_value();
+    collision.is_removed = range.has_value();
   }
   if (collision.domid) collision.client = labels.label(transaction, *collision.domid);
   collision.author = collision.client;
@@ -41,7 +41,7 @@ Result<Collision> look_up_collision(Collision collision, const reader::HistoryCo
 
 std::string Collision::describe() const {
   if (!seq) return "an unknown change" + (client.empty() ? "" : " by " + client);
-  const char* const absence = has_expired ? " (expired)" : " (not recorded)";
+  const char* const absence = is_removed ? " (missing)" : " (not recorded)";
   return fmt::format("#{}{} by {}", *seq, record ? "" : absence,
                      client.empty() ? "an unknown domain" : client);
 }
@@ -52,7 +52,7 @@ Json Collision::json() const {
           {"client", or_null(client)},
           {"time", record ? commit_time_json(*record) : Json()},
           {"path", path},
-          {"has_expired", has_expired}};
+          {"is_removed", is_removed}};
 }
 
 Result<std::optional<Collision>> find_cause(const reader::HistoryCommit& commit,

@@ -22,7 +22,7 @@ struct Collision {
   /// domain, and are empty if that is unknown too.
   std::string client{}, author{};
   std::optional<reader::HistoryCommit> record{};  ///< Not set if the history lacks the change.
-  bool has_expired = false;
+  bool is_removed = false;  ///< The change was recorded, but is no longer in the history.
   /// The change gave another domain the name that the transaction wrote.
   bool is_duplicate_name = false;
 

@@ -1,39 +1,71 @@
 #include "tools/vxs/context/expired.hh"
 
+#include <algorithm>
 #include <utility>
 
+#include "store/base/plural.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
+namespace {
 
-void note_expired(Context& context, const reader::ExpiredRange& range) {
+/// Describes the newest ranges, and counts the others.
+std::vector<std::string> describe_ranges(std::span<const reader::ExpiredRange> ranges) {
+  constexpr std::size_t kMaxDescribed = 5;
+  std::vector<std::string> lines;
+  for (const auto& range : ranges.first(std::min(ranges.size(), kMaxDescribed)))
+    lines.push_back(range.describe());
+  if (ranges.size() > kMaxDescribed) {
+    lines.push_back("changes may also be missing in " +
+                    plural(ranges.size() - kMaxDescribed, "earlier period") +
+                    " (see 'vxs status --history')");
+  }
+  return lines;
+}
+
+}  // namespace
+
+void note_expired(Context& context, std::span<const reader::ExpiredRange> ranges) {
   if (!context.json()) {
     context.out.flush();
-    if (context.out.is_open()) print_error("note: " + range.describe());
+    if (!context.out.is_open()) return;
+    for (const std::string& line : describe_ranges(ranges)) print_error("note: " + line);
     return;
   }
-  const Json json{
-      {"first_seq", range.start_us ? Json(range.first_seq) : Json()},
-      {"last_seq", range.last_seq},
-      {"start_time", range.start_us ? Json(reader::format_utc_time(*range.start_us)) : Json()},
-      {"end_time", reader::format_utc_time(range.end_us)}};
-  context.out.write(json_line("expired", json));
+  for (const reader::ExpiredRange& range : ranges) {
+    Json causes = Json::array();
+    for (const store::LossCause cause : range.causes())
+      causes.push_back(snake_case(loss_info(cause).name));
+    const Json json{
+        {"first_seq", range.start_us ? Json(range.first_seq) : Json()},
+        {"last_seq", range.last_seq},
+        {"start_time", range.start_us ? Json(reader::format_utc_time(*range.start_us)) : Json()},
+        {"end_time", reader::format_utc_time(range.end_us)},
+        {"is_gap", range.is_gap},
+        {"causes", causes},
+        {"reason", range.reason()}};
+    context.out.write(json_line("missing", json));
+  }
+}
+
+void append_missing(std::string& message, std::span<const reader::ExpiredRange> ranges) {
+  for (const std::string& line : describe_ranges(ranges)) message += "; " + line;
 }
 
 Result<void> note_expired(Context& context, const reader::Repository& repository,
                           const reader::ChainQuery& query) {
   if (!context.out.is_open()) return {};
   const auto head = VXS_TRY(repository.main_head());
-  const auto ranges = VXS_TRY(reader::find_expired(repository, head, query));
-  for (const reader::ExpiredRange& range : ranges) note_expired(context, range);
+  const auto ranges = VXS_TRY(reader::find_missing(repository, head, query));
+  note_expired(context, ranges);
   return {};
 }
 
 tl::unexpected<Error> no_results(const reader::Repository& repository,
                                  const reader::ChainQuery& query, std::string message) {
   const auto head = VXS_TRY(repository.main_head());
-  const auto ranges = VXS_TRY(reader::find_expired(repository, head, query));
-  for (const reader::ExpiredRange& range : ranges) message += "; " + range.describe();
+  const auto ranges = VXS_TRY(reader::find_missing(repository, head, query));
+  append_missing(message, ranges);
   return not_found(std::move(message));
 }
 

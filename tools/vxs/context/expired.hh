@@ -1,6 +1,7 @@
-// Reports that expired history limits the answer to a query.
+// Reports that missing history limits the answer to a query.
 #pragma once
 
+#include <span>
 #include <string>
 
 #include "store/base/result.hh"
@@ -9,14 +10,17 @@
 
 namespace vxs::tools {
 
-/// Prints a note on stderr or, with --json, an `expired` object. Call it after the results.
-void note_expired(Context& context, const reader::ExpiredRange& range);
+/// Prints notes on stderr or, with --json, one object per range. Call it after the results.
+void note_expired(Context& context, std::span<const reader::ExpiredRange> ranges);
 
-/// Does the same for each expired range of `main` within the bounds of `query`. Errors: kIo.
+/// Does the same for each missing range of `main` within the bounds of `query`. Errors: kIo.
 [[nodiscard]] Result<void> note_expired(Context& context, const reader::Repository& repository,
                                         const reader::ChainQuery& query);
 
-/// Returns the kNotFound error for an empty result: `message`, followed by the expired ranges of
+/// Appends the same notes to an error message.
+void append_missing(std::string& message, std::span<const reader::ExpiredRange> ranges);
+
+/// Returns the kNotFound error for an empty result: `message`, followed by the missing ranges of
 /// `main` within the bounds of `query`. Returns kIo instead if they cannot be determined.
 [[nodiscard]] tl::unexpected<Error> no_results(const reader::Repository& repository,
                                                const reader::ChainQuery& query,

@@ -302,9 +302,10 @@ class InstanceScanner {
       for (const auto& [domid, seq] : after) pending(domid);
       return scan_start_of_excerpt(commit, parsed);
     }
+    const bool are_all_new = VXS_TRY(reader::ends_all_domains(repository_, parsed));
     for (auto path = after.rbegin(); path != after.rend(); ++path) {
       const auto old = before.find(path->first);
-      if (old != before.end() && old->second == path->second) continue;
+      if (!are_all_new && old != before.end() && old->second == path->second) continue;
       pending(path->first).is_vm = true;
       VXS_TRY(emit(path->first, parsed.message.newest_seq(), commit));
     }

@@ -168,7 +168,7 @@ Result<void> InstanceLinker::note_expired_runs(diagnosis::Diagnosis& diagnosis) 
       {.since_us = first_us - diagnosis::kCrashLoopUptime, .until_us = first_us}));
   if (!expired.empty() && !vm.has_expired_start)
     diagnosis.notes.emplace_back(
-        "older history has expired, so any crashes just before this start are not counted");
+        "older history is missing, so any crashes just before this start are not counted");
   return {};
 }
 

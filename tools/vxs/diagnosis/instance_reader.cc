@@ -16,6 +16,7 @@
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/history_source.hh"
 #include "store/history/format/meta_file.hh"
+#include "store/history/reader/boundary.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/tree_diff.hh"
@@ -207,8 +208,11 @@ class InstanceReader {
   Result<void> read_snapshot(const HistoryCommit& commit) {
     const Stamp stamp{commit.time_us, commit.message.newest_seq(), {}, true};
     const bool is_first = history_.records.empty();
-    if (commit.message.is_reset() && !is_first) {
-      history_.records.push_back({.stamp = stamp, .is_host_reboot = true});
+    if (!is_first && VXS_TRY(reader::ends_all_domains(repository_, commit))) {
+      const auto gap = VXS_TRY(reader::find_gap_before(repository_, commit));
+      history_.records.push_back({.stamp = stamp,
+                                  .gap_since_us = gap ? gap->start_us : std::nullopt,
+                                  .is_host_reboot = true});
       history_.records.back().stamp.is_inferred = false;
       is_finished_ = true;
       return {};

@@ -10,6 +10,7 @@
 #include "daemon/config/quota.hh"
 #include "daemon/process/file_system_probe.hh"
 #include "store/base/result.hh"
+#include "store/state/seq_jump.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/history_sync.hh"
@@ -46,7 +47,15 @@ void read_replicator(HealthSnapshot& health) {
   if (!replicator) replicator = client::read_replicator_status(socket);
   if (!replicator || !health.daemon || !health.daemon->seq || !replicator->lag_seconds) return;
   const Seq daemon_seq = health.daemon->seq.value_or(0), etcd_seq = replicator->seq.value_or(0);
-  replicator->lag_records = daemon_seq > etcd_seq ? daemon_seq - etcd_seq : 0;
+  replicator->lag_records = store::seq_distance(etcd_seq, daemon_seq).records;
+}
+
+void correct_history_lag(client::Status& daemon) {
+  auto& lag = daemon.history_lag_records;
+  if (lag) lag = store::seq_distance(0, *lag).records;  // 0.3.0 counts skipped numbers.
+  // The daemon could not open the repository, so its end is unknown.
+  if (daemon.history_seq == Seq{0} && daemon.history_state != client::HistoryState::kOk)
+    lag.reset();
 }
 
 /// Two timeouts, for the host's store and an HA store, fit into one scrape.
@@ -151,7 +160,10 @@ void inspect_history_files(HealthSnapshot& health) {
   if (auto findings = store::read_damage_report(history)) {
     health.history_damage = *std::move(findings);
   }
-  health.history_gap = store::LastGap::read(history);
+  for (const store::MissingPeriod& period : store::read_missing_periods(history)) {
+    if (loss_info(period.cause).kind == store::LossKind::kUnexpectedGap)
+      health.history_gap = period;
+  }
   if (auto reach = HistoryReach::measure(health.location)) health.history_reach = *std::move(reach);
 }
 
@@ -163,6 +175,7 @@ Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
   health.is_state_dir_hung = !state_dir_responds(location);
   if (!health.is_state_dir_hung) location = VXS_TRY(source.location());
   health.daemon = source.daemon();
+  if (health.daemon) correct_history_lag(*health.daemon);
   read_replicator(health);
   if (!health.daemon && is_permission_error(health.daemon.error())) {
     return tl::unexpected(health.daemon.error());

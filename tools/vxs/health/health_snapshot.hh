@@ -15,7 +15,7 @@
 #include "store/base/env.hh"
 #include "store/base/result.hh"
 #include "store/history/format/damage_report.hh"
-#include "store/history/format/last_gap.hh"
+#include "store/history/format/missing_periods.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/health/history_reach.hh"
 #include "tools/vxs/health/restart_advice.hh"
@@ -54,7 +54,7 @@ struct HealthSnapshot {
   process::CrashRecord disconnects;  ///< empty for an HA store, whose clients expect to reconnect
   RestartAdvice restart_advice;
   std::vector<store::DamageFinding> history_damage;  ///< oldest first
-  std::optional<store::LastGap> history_gap;
+  std::optional<store::MissingPeriod> history_gap;   ///< The newest unexpected one.
   std::optional<HistoryReach> history_reach;
   /// If set, the directories of the history and the journal must not be accessed, and the fields
   /// that describe them are empty.

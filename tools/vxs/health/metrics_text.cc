@@ -131,8 +131,9 @@ void add_history(MetricsWriter& writer, const HealthSnapshot& health,
   }
   if (state == kOff) return;
   if (health.history_gap) {
-    writer.gauge("history_last_gap_timestamp_seconds", "Unix time of the history's newest gap.",
-                 health.history_gap->time_us / 1'000'000);
+    writer.gauge("history_last_gap_timestamp_seconds",
+                 "Unix time of the history's newest unexpected gap.",
+                 health.history_gap->recorded_us / 1'000'000);
   }
   if (!health.is_state_dir_hung && !read_permission_error(health.location.history_dir)) {
     writer.gauge("history_bytes", "Disk usage of the history in bytes.",

@@ -353,7 +353,9 @@ class ProblemFinder {
     const double lag_seconds = daemon.history_lag_seconds.value_or(0);
     const std::string backlog =
         fmt::format("{} ({:.0f} s) behind the store",
-                    plural(daemon.history_lag_records.value_or(0), "change"), lag_seconds);
+                    daemon.history_lag_records ? plural(*daemon.history_lag_records, "change")
+                                               : "an unknown number of changes",
+                    lag_seconds);
     if (state == HistoryState::kOk && lag_seconds > kMaxHistoryLagSeconds) {
       add("history-lagging", fmt::format("The history is {}.", backlog),
           "Xenstore is unaffected, but the history will have a gap if the journal fills up. Check "
@@ -414,14 +416,18 @@ class ProblemFinder {
 
   void check_history_gap() {
     const auto& gap = health_.history_gap;
-    // The file may belong to a copy, so the time can have any value.
-    if (!gap || !is_recent(gap->time_us)) return;
-    const std::int64_t time_us = std::min(gap->time_us, health_.time_us);
+    // The problem must also end if the clock was far ahead at the time.
+    if (!gap || !is_recent(gap->recorded_us) ||
+        gap->recorded_us > health_.time_us + kRecentWindowUs)
+      return;
+    const std::int64_t time_us = std::min(gap->recorded_us, health_.time_us);
     add("history-gap",
-        fmt::format("The history continued at {} after a gap (#{}..#{}): {}.",
-                    format_time_to_second(time_us), gap->first, gap->last, gap->reason),
-        "Xenstore is unaffected. The history lacks the individual changes in that range, so 'vxs "
-        "log', 'blame' and 'why' cannot show them.",
+        fmt::format("The history continued at {} after a gap{}: {}.",
+                    format_time_to_second(time_us),
+                    gap->last == 0 ? "" : fmt::format(" (#{}..#{})", gap->first, gap->last),
+                    loss_info(gap->cause).reason),
+        "Xenstore is unaffected, but 'vxs log', 'blame' and 'why' cannot show any changes in that "
+        "period. 'vxs status --history' lists it. This problem ends after an hour.",
         time_us);
   }
 

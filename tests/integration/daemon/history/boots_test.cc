@@ -117,7 +117,8 @@ TEST_F(BootsTest, KeepsEmptyFirstSegmentUntilHistoryHasRecordedReset) {
   EXPECT_EQ(journal_->last_seq(), 1002U);
   run_history();
   EXPECT_EQ(git_ok(repository_, "log --reverse --format=%s main"),
-            "reset: empty tree at #1001: earlier history is unavailable\ndom0: create /a v\n");
+            "reset: empty tree at #1001 (earlier changes may be missing): earlier history is "
+            "unavailable; records are no longer in the journal\ndom0: create /a v\n");
 }
 
 // The recovery commit must be published even though no further record arrives.

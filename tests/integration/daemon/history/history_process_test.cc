@@ -139,7 +139,7 @@ TEST_F(HistoryProcessTest, StopPublishesAllRecordsWithinTimeout) {
 // the latest changes were missing until the next start.
 TEST_F(HistoryProcessTest, Bug_CleanShutdownWaitsForRequestedSnapshot) {
   commit(5);
-  auto history = start({.resync_from = 1, .missing_records = 5});
+  auto history = start({.resync_from = 1});
   history.stop();
   EXPECT_EQ(history->durable_seq(), 5U);
   EXPECT_EQ(history.snapshot_count(), 1);

@@ -49,6 +49,10 @@ vxs_add_test(promtool_checks
   RUNS vxenstored vxs
   LABELS sanitize_long)
 
+vxs_add_test(missing_history
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/missing_history_test.py
+  RUNS simulated_host)
+
 vxs_add_test(json_schema
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/json_schema_test.py
   RUNS scenario_test vxenstored vxs)

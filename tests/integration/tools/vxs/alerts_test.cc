@@ -108,7 +108,7 @@ HealthSnapshot over_quota_at(std::int64_t time_us) {
 
 HealthSnapshot with_gap_at(std::int64_t time_us) {
   return host_with({}, [&](HealthSnapshot& health) {
-    health.history_gap = store::LastGap{time_us, 5, 9, "low disk space"};
+    health.history_gap = store::MissingPeriod{store::LossCause::kLowDiskSpace, 5, 9, 0, 0, time_us};
   });
 }
 
@@ -193,6 +193,7 @@ std::vector<Scenario> scenarios() {
       {"history lag", host_with({.history_lag_seconds = 60.1}), {"history-lagging"}},
       {"history gap", with_gap_at(kOldestRecentUs), {"history-gap"}},
       {"old history gap", with_gap_at(kTooOldUs)},
+      {"history gap with a wrong clock", with_gap_at(2 * kOldestRecentUs)},
       {"invalid configuration", host_with({.config_error = "unknown key"}), {"config-invalid"}},
       {"hung state directory",
        host_with({}, [](HealthSnapshot& health) { health.is_state_dir_hung = true; }),

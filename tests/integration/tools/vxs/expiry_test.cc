@@ -89,7 +89,7 @@ TEST_F(VxsExpiryTest, MarkersAreInvisible) {
               HasSubstr(R"("commit_count":9,)"));
   EXPECT_EQ(vxs({"show", "HEAD"}), vxs({"show", "13"}));
   EXPECT_EQ(vxs({"show", "HEAD~3"}), vxs({"show", "8"}));
-  EXPECT_THAT(vxs({"log"}), Not(HasSubstr("expired")));
+  EXPECT_THAT(vxs({"log"}), Not(HasSubstr("missing")));
 }
 
 TEST_F(VxsExpiryTest, RedactionIsNotAGap) {
@@ -111,7 +111,7 @@ TEST_F(VxsExpiryTest, ReportsExpiryOnlyIfItLimitsTheAnswer) {
                                    {"log", "--failed"},
                                    {"show", "11"},
                                    {"diff", "@1700000001"}}) {
-    EXPECT_THAT(vxs(query), AllOf(StartsWith("0 "), HasSubstr("older history has expired")))
+    EXPECT_THAT(vxs(query), AllOf(StartsWith("0 "), HasSubstr("older history is missing")))
         << query[0];
   }
   for (const auto& query : Queries{{"log", "/old"},
@@ -125,7 +125,7 @@ TEST_F(VxsExpiryTest, ReportsExpiryOnlyIfItLimitsTheAnswer) {
                                    {"top", "--until", "2"},
                                    {"top", "time", "--until", "3"},
                                    {"vms", "db"}}) {
-    EXPECT_THAT(vxs(query), AllOf(StartsWith("1 vxs: "), HasSubstr("has expired"))) << query[0];
+    EXPECT_THAT(vxs(query), AllOf(StartsWith("1 vxs: "), HasSubstr("is missing"))) << query[0];
   }
   for (const auto& query : Queries{{"log", "-n", "2"},
                                    {"log", "3.."},
@@ -134,7 +134,7 @@ TEST_F(VxsExpiryTest, ReportsExpiryOnlyIfItLimitsTheAnswer) {
                                    {"read", "--at", "3", "/old"},
                                    {"log", "--failed", "-n", "1"},
                                    {"top", "--since", "@1700000004"}}) {
-    EXPECT_THAT(vxs(query), AllOf(StartsWith("0 "), Not(HasSubstr("expired")))) << query[0];
+    EXPECT_THAT(vxs(query), AllOf(StartsWith("0 "), Not(HasSubstr("missing")))) << query[0];
   }
 }
 
@@ -142,23 +142,23 @@ TEST_F(VxsExpiryTest, ContinuesAcrossAHole) {
   drop({1, 3});
   EXPECT_THAT(logged_seqs(), ElementsAre("13", "11", "-", "7", "5", "4"));
   EXPECT_THAT(vxs({"log", "-p", "/a"}),
-              AllOf(HasSubstr("gap: history from #8 to #10 has expired"), HasSubstr("/a: 2 → 3")));
-  EXPECT_THAT(vxs({"--json", "log"}), HasSubstr(R"("expired/v1","first_seq":8,"last_seq":10,)"));
+              AllOf(HasSubstr("gap: history from #8 to #10 is missing"), HasSubstr("/a: 2 → 3")));
+  EXPECT_THAT(vxs({"--json", "log"}), HasSubstr(R"("missing/v1","first_seq":8,"last_seq":10,)"));
   EXPECT_THAT(vxs({"--json", "top", "time", "--intervals", "1"}),
               HasSubstr(R"("commit_count":5,)"));
   EXPECT_THAT(vxs({"blame", "/"}),
-              AllOf(ContainsRegex(R"(\(expired\) +/a = 3)"),
-                    ContainsRegex(R"(\(expired\) +/old = 1)"), ContainsRegex("dom4 +/kept = 1")));
+              AllOf(ContainsRegex(R"(\(missing\) +/a = 3)"),
+                    ContainsRegex(R"(\(missing\) +/old = 1)"), ContainsRegex("dom4 +/kept = 1")));
   EXPECT_EQ(vxs({"read", "--at", "7", "/a"}), "0 2\n");
   EXPECT_EQ(vxs({"read", "--at", "@1700000007", "/a"}), "0 2\n");
   EXPECT_EQ(vxs({"read", "--at", "10", "/a"}), "0 3\n");
   for (const char* const revision : {"8", "9", "@1700000009"}) {
     for (const char* const command : {"show", "diff"}) {
       EXPECT_THAT(vxs({command, revision}),
-                  AllOf(StartsWith("1 "), HasSubstr("has expired after #7")));
+                  AllOf(StartsWith("1 "), HasSubstr("is missing after #7")));
     }
   }
-  EXPECT_THAT(vxs({"why", "web"}), AllOf(StartsWith("5 "), HasSubstr("expired")));
+  EXPECT_THAT(vxs({"why", "web"}), AllOf(StartsWith("5 "), HasSubstr("missing")));
 }
 
 TEST_F(VxsExpiryTest, RestoreRefusesANodeThatChangedInAHole) {
@@ -167,16 +167,15 @@ TEST_F(VxsExpiryTest, RestoreRefusesANodeThatChangedInAHole) {
   const auto writers = tools::LaterWriters::read(*opened, *opened->main_head(), "/", 3);
   ASSERT_TRUE(writers);
   EXPECT_EQ(writers->describe_conflict("/kept"), "");
-  EXPECT_THAT(writers->describe_conflict("/a"), HasSubstr("has expired"));
-  EXPECT_THAT(writers->describe_recreate_conflict("/local/domain/5/name"),
-              HasSubstr("has expired"));
+  EXPECT_THAT(writers->describe_conflict("/a"), HasSubstr("is missing"));
+  EXPECT_THAT(writers->describe_recreate_conflict("/local/domain/5/name"), HasSubstr("is missing"));
 }
 
 TEST_F(VxsExpiryTest, FailedTransactionsExpireWithTheirEpoch) {
   drop({1, 3});
   EXPECT_THAT(vxs({"log", "--failed"}), AllOf(HasSubstr("with #11 by"), Not(HasSubstr("with #8")),
-                                              HasSubstr("with #2 (expired) by")));
-  EXPECT_THAT(vxs({"--json", "show", "6"}), HasSubstr(R"("has_expired":true)"));
+                                              HasSubstr("with #2 (missing) by")));
+  EXPECT_THAT(vxs({"--json", "show", "6"}), HasSubstr(R"("is_removed":true)"));
   for (const char* const loser : {"--by=8", "dom8"}) {
     EXPECT_THAT(vxs({"log", "--failed", loser}),
                 AllOf(HasSubstr("with #11"), Not(HasSubstr("with #2"))));
@@ -188,6 +187,7 @@ TEST_F(VxsExpiryTest, FailedTransactionsExpireWithTheirEpoch) {
 TEST_F(VxsExpiryTest, ReadsPlainAndShallowClones) {
   drop({1});
   const std::string original = repository;
+  std::filesystem::remove(original + "/vxenstored/missing");  // A clone lacks the causes.
   const std::string expected = vxs({"log"}) + vxs({"log", "--failed"});
   int clones = 0;
   const auto clone = [&](const std::string& options) {
@@ -204,7 +204,7 @@ TEST_F(VxsExpiryTest, ReadsPlainAndShallowClones) {
   EXPECT_THAT(vxs({"log", "--failed"}), HasSubstr("no branch 'failed'"));
   clone("--depth 3 --no-single-branch");
   EXPECT_THAT(vxs({"log", "--failed"}),
-              AllOf(StartsWith("0 "), HasSubstr("with #11"), HasSubstr("has expired")));
+              AllOf(StartsWith("0 "), HasSubstr("with #11"), HasSubstr("is missing")));
 }
 
 TEST_F(VxsExpiryTest, ExpiryDuringAQueryIsNotReportedAsDamage) {
@@ -221,7 +221,7 @@ TEST_F(VxsExpiryTest, ExpiryDuringAQueryIsNotReportedAsDamage) {
   };
   const auto interrupted = walk(*unindexed);
   ASSERT_FALSE(interrupted);
-  EXPECT_THAT(interrupted.error().message, HasSubstr("has expired during this command"));
+  EXPECT_THAT(interrupted.error().message, HasSubstr("was removed during this command"));
   ASSERT_TRUE(unindexed->refresh());
   EXPECT_TRUE(walk(*unindexed));
   EXPECT_TRUE(walk(*indexed));
@@ -239,7 +239,7 @@ TEST_F(VxsExpiryTest, RecoversTheTreeIfTheHeadIsABoundary) {
   ASSERT_TRUE(store::load_tree_from_history(repository, perms, tree, missing));
   EXPECT_EQ(tree.find("/old")->value(), "1");
   EXPECT_EQ(tree.find("/new")->value(), "2");
-  EXPECT_THAT(vxs({"log"}), StartsWith("1 vxs: no matching changes; older history has expired"));
+  EXPECT_THAT(vxs({"log"}), StartsWith("1 vxs: no matching changes; older history is missing"));
 }
 
 TEST_F(VxsExpiryTest, NamesAnUnsupportedGitFormat) {

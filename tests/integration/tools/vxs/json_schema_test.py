@@ -189,7 +189,8 @@ class OutputTest(unittest.TestCase):
         vxs("status")
         (repository / "shallow").write_text(vxs("show", "HEAD~20")[0]["commit"] + "\n")
         for query in (["log"], ["blame", "/local"], ["vms"]):
-            self.assertEqual(vxs(*query)[-1]["schema"], "expired/v1")
+            self.assertEqual(vxs(*query)[-1]["schema"], "missing/v1")
+        vxs("status", "--history")
         self.assertEqual(vxs("fsck")[-1]["problem_count"], 0)
         (repository / "vxenstored/pending-watches").write_text("corrupt")
         self.assertEqual(vxs("watches", "--trust-index")[-1]["schema"], "watch_note/v1")

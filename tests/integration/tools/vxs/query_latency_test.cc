@@ -72,7 +72,7 @@ TEST_F(QueryLatencyTest, QueriesStayWithinCpuThreshold) {
   measure({"vms", "-n", "10"}, "vm");
   measure({"vms", "early"}, "early (dom2)");
   measure({"vms", "--orphans"}, "orphan (dom32000)");
-  measure({"blame", "/tool/expired"}, "(expired)");
+  measure({"blame", "/tool/expired"}, "(missing)");
   measure({"log", "--failed", "-n", "20"}, "conflicts with");
   measure({"log", "--failed", "--until", middle, "-n", "20"}, "conflicts with");
   measure({"--json", "log", "--failed", "-n", "200"}, "conflicts_with");

@@ -62,7 +62,7 @@ TEST_F(VxsRetentionTest, ReportsReachHolesAndPins) {
   EXPECT_EQ(report["epochs"][0]["pins"], json::array({"early"}));
   EXPECT_EQ(report["epochs"][1]["follows_hole"], true);
   EXPECT_THAT(vxs({"status", "--history"}).out,
-              testing::ContainsRegex("max-size 64 MiB.*\npinned .*: early\nhole "));
+              testing::ContainsRegex("max-size 64 MiB.*\npinned .*: early\nmissing .*max-size"));
   EXPECT_THAT(test::run_vxs({"--state-dir", scratch.path(), "--config", config, "status"}).out,
               testing::ContainsRegex("retention +[0-9]+ years now; .* at the current rate"));
   EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("no problems found"));

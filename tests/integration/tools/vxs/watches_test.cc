@@ -185,7 +185,7 @@ TEST_F(WatchLogTest, WatchesOutliveTheirEpoch) {
   scenario.write("/a", "1");
   flush();
   EXPECT_THAT(show(scenario.last_seq()), HasSubstr("xl[812]  /a\n"));
-  EXPECT_THAT(vxs({"watches", "--all", "/expired"}).err, HasSubstr("has expired"));
+  EXPECT_THAT(vxs({"watches", "--all", "/expired"}).err, HasSubstr("is missing"));
   expect_intact();
 }
 

@@ -106,7 +106,7 @@ class DeviceRules {
     }
     if (finding->verdict == Verdict::kFailed && may_follow_expired_cause(*finding)) {
       finding->verdict = Verdict::kUnknown;
-      finding->message += ". The original cause may have expired from the history";
+      finding->message += ". The original cause may be missing from the history";
     }
     constexpr std::array kOutcomes{Outcome::kConnected, Outcome::kWaiting, Outcome::kUnknown,
                                    Outcome::kFailed};

@@ -223,13 +223,13 @@ void add_notes(Diagnosis& diagnosis) {
         "or suspend");
   if (vm.has_expired_start)
     diagnosis.notes.push_back(
-        fmt::format("older history has expired, so the changes of this VM up to #{} are missing",
+        fmt::format("older history is missing, so the changes of this VM up to #{} are unknown",
                     vm.created_at.seq));
   if (std::ranges::any_of(vm.gaps, &Gap::has_expired))
-    diagnosis.notes.emplace_back("part of the history of this VM has expired, which leaves a gap");
+    diagnosis.notes.emplace_back("part of the history of this VM is missing, which leaves a gap");
   if (!std::ranges::all_of(vm.gaps, &Gap::has_expired))
     diagnosis.notes.emplace_back(
-        "the history of this VM has a gap, so some of its changes are missing");
+        "the history of this VM has a gap, so some of its changes may be missing");
 }
 
 std::string describe_shutdown(const Lifecycle& vm) {

@@ -59,13 +59,13 @@ class Replayer {
 
   void apply(const Record& record) {
     const Stamp& stamp = record.stamp;
+    if (record.gap_since_us && !vm_.ended_at)
+      vm_.gaps.push_back({*record.gap_since_us, stamp, record.has_expired});
     if (record.is_host_reboot) {
       if (!vm_.ended_at) vm_.ended_by_host_reboot = true;
       end(stamp, "host reboot");
       return;
     }
-    if (record.gap_since_us && !vm_.ended_at)
-      vm_.gaps.push_back({*record.gap_since_us, stamp, record.has_expired});
     if (record.is_lossy && !vm_.ended_at) vm_.is_partial = vm_.is_filtered = true;
     if (!record.domain_event.empty()) {
       apply_event(record.domain_event, stamp);

@@ -62,7 +62,7 @@ std::optional<Finding> judge_silence(const Lifecycle& vm, const Wait& wait, cons
     if (!is_overdue && cutoff.kind == Cutoff::Kind::kGuestStopped) return std::nullopt;
     Finding unknown = incomplete_finding(
         wait.since,
-        fmt::format("{} {} waiting for {} to {}, but the history that led to this has expired",
+        fmt::format("{} {} waiting for {} to {}, but the history that led to this is missing",
                     subject, cutoff.kind == Cutoff::Kind::kOpen ? "is" : "was", actor,
                     wait.action));
     unknown.hint = std::move(finding.hint);

@@ -173,7 +173,7 @@ class VmRules {
     if (vm_.is_hvm && cutoff_.at.time_us - vm_.created_at.time_us > kBootTime) return std::nullopt;
     Finding finding = incomplete_finding(
         cutoff_.at,
-        "it stopped without any sign that the guest ran, but the history of its start has expired");
+        "it stopped without any sign that the guest ran, but the history of its start is missing");
     finding.hint = "Read " + toolstack_log(vm_);
     return finding;
   }
@@ -492,7 +492,7 @@ class VmRules {
   [[nodiscard]] std::optional<Finding> ended_in_gap() const {
     if (cutoff_.kind != Cutoff::Kind::kUnknown || !vm_.ended_at) return std::nullopt;
     Finding finding = incomplete_finding(
-        cutoff_.at, is_expired(vm_, cutoff_.at) ? "the history of its end has expired"
+        cutoff_.at, is_expired(vm_, cutoff_.at) ? "the history of its end is missing"
                                                 : "it disappeared during a gap in the history");
     finding.hint = "Read " + monitor_log(vm_);
     return finding;
@@ -506,7 +506,7 @@ class VmRules {
         has_device(Outcome::kConnected))
       return std::nullopt;
     Finding finding =
-        incomplete_finding(cutoff_.at, "all of its history except its end has expired");
+        incomplete_finding(cutoff_.at, "all of its history except its end is missing");
     finding.hint = "Read " + monitor_log(vm_);
     return finding;
   }

@@ -124,7 +124,7 @@ function VmProblems() {
       isComplete &&
       html`
         <span class="figure">
-          No recent VM failures${expired.length > 0 && ' (older history has expired)'}
+          No recent VM failures${expired.length > 0 && ' (some history is missing)'}
         </span>
       `
     );

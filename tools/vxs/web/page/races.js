@@ -34,9 +34,9 @@ export const collisionsOf = (row) =>
 export const chainOf = (row) => row.transaction?.first_attempt_seq ?? row.seq;
 
 /// Returns "#53 by libvirtd[812]" for an element of collisionsOf().
-export const nameChange = ({ seq, client, has_expired: hasExpired }) =>
+export const nameChange = ({ seq, client, is_removed: isRemoved }) =>
   `${seq ? `#${seq}` : 'an unidentified change'}` +
-  `${client ? ` by ${client}` : ''}${hasExpired ? ' (expired)' : ''}`;
+  `${client ? ` by ${client}` : ''}${isRemoved ? ' (missing)' : ''}`;
 
 /// Returns a phrase such as "overwrote #53 by libvirtd[812]", or '' for an uneventful change.
 export function describeOutcome(row) {

@@ -10,7 +10,7 @@ import { classes, Command, Expired, formatCount, Placeholder } from './widgets.j
 const maxListedWatches = 500;
 
 const ChangeLink = ({ change }) =>
-  change.seq && !change.has_expired
+  change.seq && !change.is_removed
     ? html`<a href=${urlWith({ change: change.seq })}>${nameChange(change)}</a>`
     : nameChange(change);
 

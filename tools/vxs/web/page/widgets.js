@@ -42,19 +42,14 @@ export function Placeholder({ error, isComplete, emptyText }) {
 /// useQuery().
 export function Expired({ ranges }) {
   const format = (time) => formatDateTime(parseTime(time), false);
-  return ranges.map(
-    ({ start_time: start, end_time: end, schema, message }) => html`
-      <p class="note expired">
-        ${
-          !schema.startsWith('expired/')
-            ? `Note: ${message}`
-            : start
-              ? `The history from ${format(start)} to ${format(end)} has expired.`
-              : `History older than ${format(end)} has expired.`
-        }
-      </p>
-    `,
-  );
+  const describe = (range) => {
+    const { start_time: start, end_time: end, message, reason, is_gap: isGap } = range;
+    if (message) return `Note: ${message}`;
+    const period = start ? `from ${format(start)} to ${format(end)}` : `older than ${format(end)}`;
+    if (isGap) return `Changes ${period} may be missing (${reason}).`;
+    return `History ${period} is missing (${reason}).`;
+  };
+  return ranges.map((range) => html`<p class="note expired">${describe(range)}</p>`);
 }
 
 /// A button that opens a drop-down. Navigation, Esc and a click elsewhere close it.

@@ -1,0 +1,48 @@
+// The file vxenstored/missing (docs/reference/git-format.md, "Missing periods").
+//
+// The commits show which periods are missing (reader/boundary.hh). This file adds why epochs were
+// removed, and when each gap was recorded. An entry is written before its event, so after a crash
+// it can describe a period that still exists.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "protocol/ids.hh"
+#include "store/base/result.hh"
+#include "store/history/format/epochs.hh"
+#include "store/history/format/loss_cause.hh"
+
+namespace vxs::store {
+
+/// Each cause has its own limit, so that a guest that provokes one cannot displace the others.
+inline constexpr std::size_t kMaxPeriodsPerCause = 32;
+
+/// Times are in microseconds since the Unix epoch, or 0 if they are unknown.
+struct MissingPeriod {
+  LossCause cause = LossCause::kUnknown;
+  Seq first = 0, last = 0;  ///< Inclusive. Both are 0 if the numbering has restarted since.
+  std::int64_t start_us = 0, end_us = 0;
+  std::int64_t recorded_us = 0;  ///< For a gap, when the history continued.
+
+  /// REQUIRES: the epoch has ended. If it has no records, `first` is greater than `last`.
+  [[nodiscard]] static MissingPeriod of(const Epoch& epoch, LossCause cause);
+  /// Returns "#5..#9, from TIME to TIME (REASON)", for the log.
+  [[nodiscard]] std::string describe() const;
+  friend bool operator==(const MissingPeriod&, const MissingPeriod&) = default;
+};
+
+/// Returns the periods in the order of their recording, including those that 0.3.0 has left in
+/// other files. A file that cannot be read contributes none.
+[[nodiscard]] std::vector<MissingPeriod> read_missing_periods(RepositoryFiles& files);
+/// Adds `period` to the list. It supersedes an interrupted attempt to record the same records, and
+/// extends an adjacent removal with the same cause.
+void add_missing_period(std::vector<MissingPeriod>& periods, MissingPeriod period);
+/// Durably adds periods to the file. Repeating a call has no effect. Error: kIo.
+[[nodiscard]] Result<void> record_missing_periods(RepositoryFiles& files,
+                                                  std::span<const MissingPeriod> added);
+
+}  // namespace vxs::store

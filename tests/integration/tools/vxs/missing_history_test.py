@@ -1,0 +1,198 @@
+#!/usr/bin/python3
+"""Tests how the daemon and vxs report each way in which a period can be missing from the history."""
+
+import json
+import shutil
+import unittest
+
+from simulated_host import DAY, DISK_SIZE, HOUR, MINUTE, SECOND, SimulatedHost, run
+
+
+class HostTest(unittest.TestCase):
+    on_reboot = "reset"
+
+    def setUp(self):
+        self.host = SimulatedHost()
+        self.addCleanup(self.host.__exit__)
+        self.boot()
+        self.host.start_vm("web")
+        self.host.write("/a", 1)
+        self.host.sync()
+
+    def boot(self):
+        self.host.boot("--on-reboot", self.on_reboot)
+
+    def reboot(self):
+        self.host.shut_down()
+        self.boot()
+
+    def pause(self):
+        self.host.set_free_space(0)
+        self.host.write("/lost", 1)
+        self.host.wait_for(lambda status: status["history_state"] == "suspended", "the history is paused")
+
+    def resume(self):
+        self.host.set_free_space(DISK_SIZE)
+        self.host.sync()
+
+    def discard_journal(self):
+        """Writes until the journal has dropped the records that the history does not retain."""
+        journal = self.host.run_dir / ".vxenstored/journal"
+        segments = list(journal.glob("*.log"))
+        self.assertTrue(segments, list(journal.iterdir()))
+        while any(segment.exists() for segment in segments):
+            for number in range(100):
+                self.host.write("/filler", f"{number:4000}")
+
+    def text(self, *arguments):
+        result = self.host.vxs(*arguments, check=False)
+        return " ".join((result.stdout + result.stderr).split())
+
+    def objects(self, *arguments):
+        return list(map(json.loads, self.host.vxs("--json", *arguments, check=False).stdout.splitlines()))
+
+    def expect(self, *causes, alert):
+        self.host.sync()
+        periods = self.objects("status", "--history")[0]["missing"]
+        self.assertEqual([period["cause"] for period in periods], list(causes), self.host.log())
+        for period in periods:
+            self.assertIn(period["reason"], self.text("status", "--history"))
+        self.assertIn(f'{{problem="history-gap"}} {alert:d}', self.text("metrics"))
+
+    def answers(self):
+        queries = ("log", "log /a", "log /lost", "log --vm web", "log --vm db", "log --failed", "why", "why web",
+                   "why db", "vms", "vms db")
+        return [f"{query}: {self.text(*query.split())}" for query in queries]
+
+
+class Reset(HostTest):
+    def test_clean_reboot_loses_nothing(self):
+        self.reboot()
+        self.host.write("/early", 1)
+        self.expect(alert=False)
+        self.assertIn("create /early", self.host.git("log", "--format=%s"))
+        for answer in self.answers():
+            self.assertNotRegex(answer, "missing|gap")
+
+    def test_power_cut(self):
+        self.host.cut_power()
+        self.boot()
+        self.expect("unclean_shutdown", alert=True)
+        for answer in self.answers():
+            self.assertIn("may be missing", answer)
+        self.assertNotIn("Missing-Changes", self.host.git("log"))
+        self.host.advance(HOUR)
+        self.expect("unclean_shutdown", alert=False)
+
+    def test_reboots_during_a_pause(self):
+        self.pause()
+        self.host.advance(HOUR)
+        inside = self.host.now() // SECOND
+        self.host.advance(HOUR)
+        for _ in range(2):
+            self.reboot()
+            self.pause()
+            self.assertLess(self.host.status()["history_lag_records"], 20)
+        self.host.advance(2 * HOUR)
+        self.resume()
+        self.expect("low_disk_space", alert=True)
+        self.assertIn("may be missing", self.text("log", "--since", f"@{inside}", "--until", f"@{inside + 9}"))
+        self.assertIn("may be missing", self.text("read", "--at", f"@{inside}", "/a"))
+
+    def test_disabled_until_the_next_boot(self):
+        self.host.configure(enabled=False)
+        self.host.shut_down()
+        self.host.configure(enabled=True)
+        self.boot()
+        self.expect("disabled", alert=False)
+
+
+class Restore(Reset):
+    on_reboot = "restore"
+
+
+class Causes(HostTest):
+    def disable_for_a_while(self):
+        self.host.configure(enabled=False)
+        self.discard_journal()
+        self.host.configure(enabled=True)
+
+    def test_deliberate_gap_neither_raises_nor_masks_the_alert(self):
+        self.disable_for_a_while()
+        self.expect("disabled", alert=False)
+        self.host.cut_power()
+        self.boot()
+        self.host.sync()
+        self.disable_for_a_while()
+        self.expect("disabled", "unclean_shutdown", "disabled", alert=True)
+
+    def test_gap_across_a_reboot_separates_vms_with_one_domid(self):
+        self.host.configure(enabled=False)
+        self.reboot()
+        self.host.last_domid = 0
+        self.host.start_vm("db")
+        self.host.configure(enabled=True)
+        self.expect("disabled", alert=False)
+        self.assertEqual([(vm["name"], vm["domid"]) for vm in self.objects("vms")[:-1]], [("db", 1), ("web", 1)])
+        self.host.write("/local/domain/1/data/later", 1)
+        self.assertNotIn("data/later", self.text("log", "--vm", "web"))
+
+    def test_repository_removed_while_the_host_is_off(self):
+        self.host.shut_down()
+        shutil.rmtree(self.host.history)
+        self.boot()
+        self.expect("replaced", alert=True)
+
+    def test_repository_moved_aside(self):
+        self.reboot()
+        self.host.sync()
+        self.host.history.rename(self.host.state / "aside")
+        self.host.wait_for(lambda _: (self.host.history / "refs/heads/main").exists(), "a new history starts")
+        self.expect("replaced", alert=True)
+
+    def test_repository_replaced_with_an_older_copy(self):
+        self.host.shut_down()
+        shutil.copytree(self.host.history, self.host.state / "copy")
+        self.boot()
+        self.host.sync()
+        self.host.shut_down()
+        shutil.rmtree(self.host.history)
+        (self.host.state / "copy").rename(self.host.history)
+        self.boot()
+        self.expect("replaced", alert=True)
+
+    def test_expiry(self):
+        self.host.configure(max_age="1d")
+        self.host.sync()
+
+        def has_expired(_):
+            self.host.advance(DAY + MINUTE)
+            return (self.host.history / "shallow").exists() and "deleted an epoch" in self.host.log()
+        self.host.wait_for(has_expired, "the history expires")
+        self.expect("max_age", alert=False)
+        self.assertRegex(self.host.log(), r"#1\.\.#\d+, from .* to .*max-age")
+        self.assertIn("has expired", self.text("log"))
+
+    def test_redaction_has_an_unknown_cause_in_a_clone(self):
+        self.host.vxs("redact", "--yes", "/a")
+        self.expect("redaction", alert=False)
+        run("git", "clone", "--mirror", f"file://{self.host.history}", self.host.dir / "clone")
+        log = run(self.host.build / "tools/vxs", "-R", self.host.dir / "clone", "log", check=False)
+        self.assertRegex(log.stderr, "is missing.*unknown reason")
+
+    def test_damage_is_not_called_expiry(self):
+        self.host.shut_down()
+        for pack in self.host.history.glob("objects/pack/*.pack"):
+            pack.chmod(0o600)
+            pack.write_bytes(bytes(pack.stat().st_size))
+        self.boot()
+        self.expect("damage", alert=False)
+        self.assertIn('{problem="history-damaged"} 1', self.text("metrics"))
+        self.assertIn("set aside an epoch", self.host.log())
+        self.assertIn("damaged", self.text("log"))
+        for answer in (*self.answers(), self.text("blame", "/"), self.text("show", "2"), self.text("--json", "log")):
+            self.assertNotIn("expire", answer)
+
+
+if __name__ == "__main__":
+    unittest.main()
