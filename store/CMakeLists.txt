@@ -154,6 +154,7 @@ vxs_library(vxs_history
     history/reader/revision.cc
     history/reader/revision_lookup.cc
     history/reader/secret_scan.cc
+    history/reader/timeline.cc
     history/reader/tree_diff.cc
     history/reader/tree_view.cc
     history/reader/vm.cc

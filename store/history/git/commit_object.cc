@@ -6,6 +6,8 @@
 namespace vxs::store {
 namespace {
 
+constexpr std::string_view kLatestHeader = "latest ";
+
 void append_signature(std::string& out, std::string_view role, std::string_view identity,
                       std::int64_t time) {
   out += role;
@@ -41,6 +43,8 @@ void append_commit(std::string& out, const CommitFields& commit) {
   out += '\n';
   append_signature(out, "author ", commit.author, commit.author_time);
   append_signature(out, "committer ", commit.committer, commit.committer_time);
+  if (commit.latest_time > commit.committer_time)
+    out.append(kLatestHeader).append(std::to_string(commit.latest_time)).push_back('\n');
   out += '\n';
   out += commit.message;
 }
@@ -66,8 +70,11 @@ std::optional<ParsedCommit> parse_commit(std::string_view text) {
       const std::size_t end = std::max(line.rfind("> "), kPrefixLength - 1);
       commit.author = line.substr(kPrefixLength, end + 1 - kPrefixLength);
     } else if (line.starts_with("committer ")) {
-      commit.committer_time = parse_signature_time(line);
+      commit.latest_time = commit.committer_time = parse_signature_time(line);
       commit.host = parse_signature_host(line);
+    } else if (line.starts_with(kLatestHeader)) {
+      commit.latest_time = parse_integer<std::int64_t>(line.substr(kLatestHeader.size()))
+                               .value_or(commit.latest_time);
     }
   }
   if (!has_tree) return std::nullopt;

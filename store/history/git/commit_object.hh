@@ -19,6 +19,7 @@ struct CommitFields {
   std::int64_t author_time = 0;
   std::string_view committer;
   std::int64_t committer_time = 0;
+  std::int64_t latest_time = 0;  ///< Written only if it is after `committer_time`.
   std::string_view message;
 };
 void append_commit(std::string& out, const CommitFields& commit);
@@ -30,6 +31,8 @@ struct ParsedCommit {
   std::string_view author;       ///< For example, "dom5 <dom5@host>".
   std::int64_t author_time = 0;  ///< 0 if absent.
   std::int64_t committer_time = 0;
+  /// The latest date of this commit and its ancestors: the header `latest`, or `committer_time`.
+  std::int64_t latest_time = 0;
   std::string_view host;  ///< Host part of the committer's address.
   std::string_view message;
 };

@@ -341,7 +341,7 @@ Result<ChainCommit> read_commit_keys(const ReadObject& read, const ObjectId& id,
   if (!commit->parents.empty()) info.parent = commit->parents[0];
   info.seq = trailers.seq;
   info.time_us = trailers.time_us.value_or(commit->author_time * kSecondUs);
-  info.committer_time = commit->committer_time;
+  info.latest_time = commit->latest_time;
   std::string branch_text;
   std::optional<ParsedCommit> branch;
   if (commit->parents.size() > 1 && !trailers.describes_changes) {

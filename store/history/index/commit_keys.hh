@@ -67,10 +67,10 @@ using KeyPruner = std::function<std::optional<std::size_t>(const CommitKey&)>;
 /// The metadata needed to walk a commit chain without reading each commit object.
 struct ChainCommit {
   ObjectId id;
-  ObjectId parent;                  ///< First parent; null for a root commit.
-  Seq seq = 0;                      ///< From `Seq:` or `After-Seq:`.
-  std::int64_t time_us = 0;         ///< Time of the change, since the Unix epoch.
-  std::int64_t committer_time = 0;  ///< Seconds since the Unix epoch.
+  ObjectId parent;               ///< First parent; null for a root commit.
+  Seq seq = 0;                   ///< From `Seq:` or `After-Seq:`.
+  std::int64_t time_us = 0;      ///< Time of the change, since the Unix epoch.
+  std::int64_t latest_time = 0;  ///< See ParsedCommit.
 };
 
 /// Parses the commit object `text` and calls `on_key` for each of its keys, possibly more than once

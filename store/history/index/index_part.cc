@@ -131,7 +131,13 @@ ObjectId IndexPart::id(std::size_t commit) const noexcept {
   return ObjectId::from_raw(ids_.substr(commit * ObjectId::kSize, ObjectId::kSize));
 }
 
-std::vector<IndexPart::Stamp> IndexPart::stamps() const {
+std::int64_t IndexPart::newest_us() const noexcept {
+  VarintReader numbers(stamps_);
+  std::uint64_t seq = 0, time = 0;
+  return numbers.varint(seq) && numbers.varint(time) ? zigzag_decode(time) : 0;
+}
+
+[[gnu::flatten]] std::vector<IndexPart::Stamp> IndexPart::stamps() const {
   std::vector<Stamp> stamps(count_);
   VarintReader numbers(stamps_);
   Stamp newer;
@@ -360,7 +366,7 @@ std::string IndexBuilder::encode() const {
   out.reserve(stamps.size() + keys.size() + blocks.size() + ids.size() + 200);
   out += oldest().parent.raw();
   append_be32(out, crc32c(0, ids));
-  append_varint(out, zigzag_encode(newest().committer_time));
+  append_varint(out, zigzag_encode(newest().latest_time));
   append_varint(out, count);
   append_varint(out, newest().seq);
   append_varint(out, oldest().seq);

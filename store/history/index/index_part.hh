@@ -41,12 +41,14 @@ class IndexPart {
   [[nodiscard]] bool verify_ids() const noexcept;
   /// The parent of the oldest commit, or null if it has none.
   [[nodiscard]] const ObjectId& parent() const noexcept { return parent_; }
-  /// ChainCommit::committer_time of the newest commit.
+  /// The latest committer date up to the newest commit, in seconds; see ParsedCommit::latest_time.
   [[nodiscard]] std::int64_t committer_time() const noexcept { return committer_time_; }
   [[nodiscard]] Seq newest_seq() const noexcept { return newest_seq_; }
   [[nodiscard]] Seq oldest_seq() const noexcept { return oldest_seq_; }
   /// The earliest time of any commit, which need not be that of the oldest commit.
   [[nodiscard]] std::int64_t earliest_us() const noexcept { return earliest_us_; }
+  /// The time of the newest commit.
+  [[nodiscard]] std::int64_t newest_us() const noexcept;
 
   struct Stamp {
     Seq seq = 0;

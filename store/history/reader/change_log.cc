@@ -10,6 +10,7 @@
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/path_trace.hh"
+#include "store/history/reader/timeline.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -198,7 +199,50 @@ class LogWalker {
   std::size_t batch_size_ = kInitialFailedBatch;
 };
 
+/// Returns the last record up to `time_us`. It may have failed, or be squashed into the next
+/// commit.
+Result<Seq> last_record_at(const Repository& repository, const TimePosition& position,
+                           std::int64_t time_us) {
+  if (position.candidates.empty()) return 0;
+  const CommitHead& commit = position.candidates.front();
+  Seq seq = commit.seq;
+  const auto visit = [&](const HistoryCommit& record) {
+    const bool is_reached = commit.time_us <= record.time_us && record.time_us <= time_us;
+    if (is_reached) seq = std::max(seq, record.seq());
+    return !is_reached;
+  };
+  ChainQuery between{.after_seq = seq, .until_us = time_us};
+  if (position.next) between.up_to_seq = position.next->seq;
+  VXS_TRY(walk_failed(repository, between, visit));
+  if (position.next && position.next->is_squashed) {
+    const HistoryCommit squashed = VXS_TRY(read_commit(repository, position.next->id));
+    for (const HistoryCommit& record : expand_records(squashed)) visit(record);
+  }
+  return seq;
+}
+
 }  // namespace
+
+Result<void> select_since(const Repository& repository, std::int64_t time_us, LogFilter& filter) {
+  filter.since_us = time_us;
+  if (!repository.main_head()) return {};  // The caller may wait for the first commit.
+  const TimePosition position = VXS_TRY(locate_time(repository, time_us, time_us - 1));
+  if (position.is_ordered()) return {};
+  filter.after_seq = VXS_TRY(last_record_at(repository, position, time_us - 1));
+  if (position.has_earlier_after) filter.since_us.reset();
+  return {};
+}
+
+Result<void> select_until(const Repository& repository, std::int64_t from_us, std::int64_t to_us,
+                          LogFilter& filter) {
+  filter.until_us = to_us;
+  if (!repository.main_head()) return {};
+  const TimePosition position = VXS_TRY(locate_time(repository, from_us, to_us));
+  if (position.is_ordered()) return {};
+  filter.up_to_seq = VXS_TRY(last_record_at(repository, position, to_us));
+  if (position.has_later_before) filter.until_us.reset();
+  return {};
+}
 
 Result<void> walk_log(const Repository& repository, const ObjectId& head, const LogFilter& filter,
                       const std::function<bool(const HistoryCommit&)>& visit) {

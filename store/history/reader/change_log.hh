@@ -44,6 +44,14 @@ struct LogFilter {
   }
 };
 
+/// Restrict `filter` to the changes that were made from `time_us` on, or up to the end of a period
+/// as in Revision. Unlike `since_us` and `until_us` alone, this also holds for misdated changes.
+/// Errors: those of locate_time().
+[[nodiscard]] Result<void> select_since(const Repository& repository, std::int64_t time_us,
+                                        LogFilter& filter);
+[[nodiscard]] Result<void> select_until(const Repository& repository, std::int64_t from_us,
+                                        std::int64_t to_us, LogFilter& filter);
+
 /// Calls `visit` for each matching commit reachable from `head`, and from the current head of
 /// `failed` if that is selected, newest first, until it returns false. The records of a squashed
 /// commit are visited individually (see expand_records()). Markers and the oldest boundary are

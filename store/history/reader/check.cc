@@ -177,7 +177,7 @@ class Checker {
                       child.message.newest_seq(), parent.id.hex(), parent.message.newest_seq()),
           kModifiedAdvice);
     }
-    if (parent.committer_time > child.committer_time && child.tree != empty_tree_) {
+    if (parent.committer_time > child.latest_time && child.tree != empty_tree_) {
       add_finding(
           fmt::format("commit {} is older than its parent {}", child.id.hex(), parent.id.hex()),
           kModifiedAdvice);

@@ -30,7 +30,7 @@ struct CheckCounts {
 /// - sequence numbers strictly decrease along first parents, except that a commit with
 ///   `After-Seq:`, such as a directory split, may repeat its parent's number;
 /// - a merge and its second parent have the same sequence number;
-/// - committer times never go backwards on `main`;
+/// - committer times never go backwards on `main` without the header `latest`;
 /// - `failed` refers only to failed transactions, and `main` to none;
 /// - trees follow docs/reference/git-format.md: every leaf and directory has a `.meta` line, and
 ///   every value ends with a newline;

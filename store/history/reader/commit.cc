@@ -33,7 +33,7 @@ Result<std::optional<CommitHead>> find_commit_before_hole(const Repository& repo
                                                           const CommitHead& boundary) {
   // A clone has no list of epochs. The times order the markers of an idle host.
   const auto position = [](const CommitHead& commit) {
-    return std::tuple(commit.seq, commit.committer_time, commit.time_us);
+    return std::tuple(commit.seq, commit.latest_time, commit.time_us);
   };
   const bool is_on_failed = boundary.tree == ObjectHasher().hash(ObjectType::kTree, "");
   const auto refs =
@@ -75,6 +75,7 @@ std::string format_boundary_snapshot(const CommitHead& boundary, const ParsedCom
                        .author_time = stored.author_time,
                        .committer = daemon,
                        .committer_time = stored.committer_time,
+                       .latest_time = stored.latest_time,
                        .message = message.format()});
   return text;
 }
@@ -171,6 +172,7 @@ Result<HistoryCommit> parse_commit(const ObjectId& id, std::string_view bytes) {
   commit.parents = std::move(parsed->parents);
   commit.time_us = commit_time_us(*parsed);
   commit.committer_time = parsed->committer_time;
+  commit.latest_time = parsed->latest_time;
   commit.text = std::make_shared<const std::string>(parsed->message);
   commit.message = CommitMessage::parse_strict(*commit.text);
   commit.subject = commit.message.subject;
@@ -188,6 +190,7 @@ Result<CommitHead> parse_commit_head(const ObjectId& id, std::string_view bytes)
   if (parsed->parents.size() > 1) head.second_parent = parsed->parents[1];
   head.time_us = commit_time_us(*parsed);
   head.committer_time = parsed->committer_time;
+  head.latest_time = parsed->latest_time;
   head.seq = newest_seq_trailer(message);
   head.first_seq = first_seq_trailer(message, head.seq);
   head.is_after_seq = head.seq != 0 && !is_record_commit(message);
@@ -214,7 +217,12 @@ Result<std::string> read_commit_text(const Repository& repository, const ObjectI
   // `git clone --depth` can keep a merge, but cut off the base of its transaction.
   const bool lacks_base = stored->parents.size() > 1 && shallow.contains(stored->parents[1]);
   if (!lacks_base && !shallow.contains(id)) return text;
-  const CommitHead boundary = VXS_TRY(parse_commit_head(id, *text));
+  CommitHead boundary = VXS_TRY(parse_commit_head(id, *text));
+  // 0.3.0 backdated an aggregate commit by up to a day, and the parent's time is no longer known.
+  if (const std::int64_t time = boundary.time_us / kSecondUs;
+      boundary.aggregated && boundary.committer_time > time &&
+      boundary.committer_time <= time + 86'400)
+    boundary.time_us = boundary.committer_time * kSecondUs;
   const auto before = VXS_TRY(find_commit_before_hole(repository, boundary));
   return format_boundary_snapshot(boundary, *stored, before);
 }

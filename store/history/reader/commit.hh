@@ -32,7 +32,8 @@ struct HistoryCommit {
   ObjectId tree;
   std::vector<ObjectId> parents;
   std::int64_t time_us = 0;         ///< Time of the change, in microseconds since 1970.
-  std::int64_t committer_time = 0;  ///< Seconds since 1970; never decreases along `main`.
+  std::int64_t committer_time = 0;  ///< Seconds since 1970.
+  std::int64_t latest_time = 0;     ///< The latest `committer_time` up to this commit.
   std::string subject;              ///< First line of the message; generated for a single record.
   CommitMessage message;            ///< Refers to `text`.
   /// The text of the message. Shared by copies of this object and by the commit's records.
@@ -80,7 +81,8 @@ struct CommitHead {
   ObjectId first_parent;            ///< Null for a root commit.
   ObjectId second_parent;           ///< Null unless this is a merge.
   std::int64_t time_us = 0;         ///< Time of the change, in microseconds since 1970.
-  std::int64_t committer_time = 0;  ///< Seconds since 1970; never decreases along `main`.
+  std::int64_t committer_time = 0;  ///< Seconds since 1970.
+  std::int64_t latest_time = 0;     ///< The latest `committer_time` up to this commit.
   Seq seq = 0;                      ///< `Seq:` or `After-Seq:`; 0 if both are missing.
   /// True if `seq` comes from `After-Seq:`: the commit follows that record and does not contain it.
   bool is_after_seq = false;

@@ -286,10 +286,10 @@ Result<void> walk_index_parts(const Repository& repository, const ObjectId& newe
 Result<void> walk_chain(
     const Repository& repository, const ObjectId& newest, const ChainQuery& query,
     const std::function<bool(const CommitHead& commit, const std::string& bytes)>& visit) {
-  // Committer times never decrease, so the walk can stop at the first commit that is too old.
-  const auto is_before_range = [&](Seq seq, std::int64_t committer_time) {
+  // The latest time never decreases, so the walk can stop at the first commit that is too old.
+  const auto is_before_range = [&](Seq seq, std::int64_t latest_time) {
     return (query.after_seq != 0 && seq <= query.after_seq) ||
-           (query.since_us && committer_time < *query.since_us / kSecondUs);
+           (query.since_us && latest_time < *query.since_us / kSecondUs);
   };
   Result<void> status;
   const auto visit_commit = [&](const ObjectId& id) {
@@ -299,7 +299,7 @@ Result<void> walk_chain(
       status = tl::make_unexpected(head.error());
       return false;
     }
-    if (is_before_range(head->seq, head->committer_time)) return false;
+    if (is_before_range(head->seq, head->latest_time)) return false;
     const bool is_after_range =
         (query.up_to_seq && head->first_seq > *query.up_to_seq) ||
         (query.until_us && !head->is_squashed && head->time_us > *query.until_us);

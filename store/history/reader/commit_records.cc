@@ -35,6 +35,7 @@ HistoryCommit record_as_commit(const HistoryCommit& enclosing, std::size_t index
   record.parents = enclosing.parents;
   record.time_us = fields.time_us.value_or(enclosing.time_us);
   record.committer_time = enclosing.committer_time;
+  record.latest_time = enclosing.latest_time;
   record.text = enclosing.text;
   record.enclosing_range = enclosing.message.range;
   record.message = {.seq = fields.seq,

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <set>
 #include <string>
@@ -20,6 +21,8 @@
 #include "store/history/index/index_part.hh"
 
 namespace vxs::store::reader {
+
+struct TimePosition;
 
 struct GitRefName {
   std::string name;  ///< Full name, such as "refs/pinned/upgrade".
@@ -48,6 +51,12 @@ class Repository {
   /// Reports, at most once, that a query extends beyond `end_us`, the end of the history.
   void report_end(std::int64_t end_us) const {
     if (const auto reporter = std::exchange(end_reporter_, nullptr)) reporter(end_us);
+  }
+  /// Sets the function that receives each ambiguous time (timeline.hh). Its error fails the lookup.
+  using AmbiguityHandler = std::function<Result<void>(const TimePosition&)>;
+  void set_ambiguity_handler(AmbiguityHandler handler) { ambiguity_handler_ = std::move(handler); }
+  [[nodiscard]] Result<void> report_ambiguity(const TimePosition& position) const {
+    return ambiguity_handler_ ? ambiguity_handler_(position) : Result<void>{};
   }
   /// Returns the commit that refs/heads/main points to. Errors: kNotFound (no commits yet),
   /// kIo.
@@ -93,6 +102,7 @@ class Repository {
   Index index_ = Index::kIgnored;
   bool is_copy_ = false;
   mutable EndReporter end_reporter_ = nullptr;
+  AmbiguityHandler ambiguity_handler_;
   std::unique_ptr<Env> env_ = make_posix_env();
   mutable GitOdb odb_;
   mutable std::set<ObjectId> shallow_;

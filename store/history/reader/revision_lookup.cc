@@ -17,6 +17,7 @@
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
+#include "store/history/reader/timeline.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -40,31 +41,6 @@ Result<void> check_recorded(const Repository& repository, const ObjectId& head, 
   const Seq last = std::max(newest.seq, read_last_seq(repository, head));
   if (seq <= last) return {};
   return not_found(fmt::format("cannot find #{}: the history ends at #{}", seq, last));
-}
-
-/// Returns the commit with the latest timestamp at or before `time_us`, or the null ID if there is
-/// none.
-Result<ObjectId> find_time(const Repository& repository, const ObjectId& newest,
-                           std::int64_t time_us) {
-  ObjectId found;
-  std::int64_t found_us = 0;
-  const auto visit_part = [&](const IndexPart& part, std::size_t first,
-                              const CommitIdLookup& id_of) {
-    // Timestamps can be out of order if the clock was set back. Only the committer time, which
-    // never decreases, proves that no older commit has a later timestamp.
-    if (!found.is_null() && part.committer_time() < found_us / kSecondUs) return false;
-    if (part.earliest_us() > time_us) return true;
-    const std::vector<IndexPart::Stamp> stamps = part.stamps();
-    for (std::size_t i = first; i < stamps.size(); ++i) {
-      const std::int64_t commit_us = stamps[i].time_us;
-      if (commit_us > time_us || (!found.is_null() && commit_us <= found_us)) continue;
-      found = id_of(i);
-      found_us = commit_us;
-    }
-    return true;
-  };
-  const auto done = walk_index_parts(repository, newest, visit_part);
-  return done.map([&] { return found; });
 }
 
 /// Returns the oldest commit in the chain.
@@ -138,12 +114,17 @@ Result<Revision> parse_base_revision(const Repository& repository, std::string_v
     const bool lacks_date = text.find(':') <= 2;
     const auto head = repository.main_head().and_then(
         [&](const ObjectId& id) { return read_commit(repository, id); });
+    std::int64_t head_us = 0;
+    if (head) {
+      const CommitHead newest = VXS_TRY(read_commit_head(repository, head->id));
+      head_us = time_reached(repository, newest).value_or(newest.time_us);
+    }
     if (head && head->source().has_times() &&
         (head->source().is_ingested() || (repository.is_copy() && lacks_date))) {
-      revision = parse_simple_revision(text, head->time_us / kSecondUs);
+      revision = parse_simple_revision(text, head_us / kSecondUs);
     }
-    if (head && revision && revision->from_us > head->time_us) {
-      const std::int64_t end_us = std::max(head->time_us, last_failure_us(repository));
+    if (head && revision && revision->from_us > head_us) {
+      const std::int64_t end_us = std::max(head_us, last_failure_us(repository));
       if (revision->from_us > end_us) repository.report_end(end_us);
     }
   }
@@ -201,18 +182,20 @@ Result<ObjectId> resolve_revision(const Repository& repository, const Revision& 
     VXS_TRY(check_recorded(repository, *head, revision.seq));
   }
   const bool is_time = revision.kind == Revision::Kind::kTime;
-  auto found = is_time ? find_time(repository, *head, revision.to_us)
-                       : find_state(repository, *head, revision.seq);
+  auto found =
+      is_time ? locate_time(repository, revision.from_us, revision.to_us).map(&TimePosition::commit)
+              : find_state(repository, *head, revision.seq);
   const std::string name =
       is_time ? format_local_time(revision.from_us) : fmt::format("#{}", revision.seq);
   // The states at both ends of an expired range still exist.
   ChainQuery inside = is_time
                           ? ChainQuery{.since_us = revision.to_us + 1, .until_us = revision.from_us}
                           : ChainQuery{.after_seq = revision.seq, .up_to_seq = revision.seq};
-  // If the clock was set back, a retained commit can have an earlier time than a boundary before
-  // it.
-  if (is_time && found && !found->is_null())
+  // Timestamps may be out of order, so only a range that directly follows the commit counts.
+  if (is_time && found && !found->is_null()) {
     inside.after_seq = VXS_TRY(read_commit_head(repository, *found)).seq;
+    inside.up_to_seq = inside.after_seq + 1;
+  }
   VXS_TRY(check_retained(repository, *head, inside, name));
   if (!found || !found->is_null()) return found;
   const auto oldest = VXS_TRY(find_oldest(repository, *head));

@@ -15,8 +15,7 @@ namespace vxs::store::reader {
 /// - For a sequence number, the newest non-structural commit on `main` that is not after it. If the
 ///   number is inside a squashed commit, that commit is returned, and its tree also includes the
 ///   later records.
-/// - For a time, the commit with the latest timestamp at or before it, even if the clock was set
-///   back and timestamps are out of order.
+/// - For a time, the most likely candidate of locate_time().
 /// - For a commit ID, that commit.
 ///
 /// Errors: kNotFound (before the first commit, after the last, expired, in a gap, or unknown),

@@ -109,7 +109,8 @@ Result<std::optional<std::vector<WatchEvent>>> read_watches_at(const Repository&
   }
   if (!log) return std::nullopt;
   const auto has_happened = [&](const auto& event) {
-    return event.seq <= point.seq || (point.time_us && event.time_us <= *point.time_us);
+    return event.seq <= point.seq ||
+           (point.time_us && event.time_us <= *point.time_us && event.seq <= point.max_seq);
   };
   std::vector<WatchEvent> events;
   auto periods = VXS_TRY(replay_watch_log(repository, *log));

@@ -27,6 +27,7 @@ struct WatchPeriod {
 struct WatchPoint {
   Seq seq = ~Seq{0};
   std::optional<std::int64_t> time_us{};
+  Seq max_seq = ~Seq{0};  ///< Later records are after the point, whatever their timestamps.
 };
 
 /// Returns the events that were in effect at `point`, oldest first, or nullopt if watches were not

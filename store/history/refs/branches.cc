@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "store/base/time_text.hh"
+#include "store/history/format/clock.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/message_builder.hh"
 #include "store/history/format/newest_seq.hh"
@@ -15,6 +16,15 @@ namespace {
 /// Converts a timestamp to Git's format, which is non-negative seconds.
 std::int64_t git_seconds(std::int64_t time_us) noexcept {
   return std::max<std::int64_t>(0, time_us / kSecondUs);
+}
+
+/// `git log --since` stops at the first commit that is too old, so the date should not decrease. It
+/// does after a large correction, because it would otherwise stay in the future.
+std::int64_t committer_date(std::int64_t time_us, std::int64_t parent_date) noexcept {
+  constexpr std::int64_t kMaxLeadSeconds = 86'400;
+  const std::int64_t time = git_seconds(time_us);
+  const bool is_correction = parent_date > time + kMaxLeadSeconds && time_us >= kEarliestSetClockUs;
+  return is_correction ? time : std::max(time, parent_date);
 }
 
 }  // namespace
@@ -58,7 +68,7 @@ Result<void> Branches::load_head() {
     return rejected("invalid commit " + head_.commit.hex() +
                     " on main: expected a vxenstored commit with a Seq or After-Seq trailer");
   }
-  head_ = {head_.commit, commit.tree, seq, commit.committer_time};
+  head_ = {head_.commit, commit.tree, seq, commit.committer_time, commit.latest_time};
   window_->push({seq, head_.commit, head_.tree, first_seq_trailer(commit.message, seq)});
   host_ = commit.host;
   const std::string_view boot = boot_id_trailer(commit.message);
@@ -93,7 +103,8 @@ ObjectId Branches::write_commit(const ObjectId& tree, std::span<const ObjectId> 
                            .author = author,
                            .author_time = time,
                            .committer = committer,
-                           .committer_time = std::max(time, head_.time),
+                           .committer_time = committer_date(time_us, head_.time),
+                           .latest_time = head_.latest_time,
                            .message = message});
   const ObjectId id = objects_.hasher().hash(ObjectType::kCommit, scratch_);
   objects_.pack().add(id, ObjectType::kCommit, scratch_);
@@ -102,7 +113,8 @@ ObjectId Branches::write_commit(const ObjectId& tree, std::span<const ObjectId> 
 
 void Branches::advance(const ObjectId& commit, const ObjectId& tree, Seq seq, std::int64_t time_us,
                        Seq first_seq) {
-  head_ = {commit, tree, seq, std::max(git_seconds(time_us), head_.time)};
+  head_ = {commit, tree, seq, committer_date(time_us, head_.time),
+           std::max(git_seconds(time_us), head_.latest_time)};
   window_->push({seq, commit, tree, first_seq == 0 ? seq : first_seq});
   observer_(kMainBranch, commit, time_us);
 }

@@ -27,7 +27,8 @@ class Branches {
     ObjectId commit;  ///< Null if `main` has no commits yet.
     ObjectId tree;    ///< Also null if damage has destroyed the commit.
     Seq seq = 0;
-    std::int64_t time = 0;  ///< Committer time, in seconds.
+    std::int64_t time = 0;         ///< Committer time, in seconds.
+    std::int64_t latest_time = 0;  ///< See ParsedCommit.
   };
   using Observer = std::function<void(BranchIndex, const ObjectId& commit, std::int64_t time_us)>;
 

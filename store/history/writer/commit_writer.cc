@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "store/history/format/clock.hh"
 #include "store/history/format/history_source.hh"
 #include "store/history/format/last_gap.hh"
 #include "store/history/format/newest_seq.hh"
@@ -110,6 +111,9 @@ Result<void> CommitWriter::add(const Record& record) {
       [](const auto& typed_record) { return std::pair(typed_record.seq, typed_record.time_us); },
       record);
   VXS_TRY(flush_aggregate(time_us));
+  // Readers detect a step of the clock only between commits.
+  if (is_set_back(clock_us_, time_us) || is_set_back(time_us, clock_us_)) VXS_TRY(flush_squash());
+  clock_us_ = time_us;
   if (squash_.empty()) charged_pack_bytes_ = objects_.pack().bytes();
   auto result = add_record(record);
   if (!result) {
@@ -515,7 +519,7 @@ Result<void> CommitWriter::write_aggregate(PendingAggregate& aggregate, std::int
     return tl::unexpected(root.error());
   }
   if (*root != branches_.head().tree) commit_aggregate(aggregate, *root);
-  VXS_TRY(add_splits(branches_.head().seq, aggregate.last_us()));
+  VXS_TRY(add_splits(branches_.head().seq, clock_us_));
   const auto bytes = static_cast<double>(objects_.pack().bytes() - bytes_before);
   std::size_t guests = 0;
   aggregate.for_each_guest([&](DomId domid, std::size_t nodes) {
@@ -530,7 +534,7 @@ Result<void> CommitWriter::write_aggregate(PendingAggregate& aggregate, std::int
 }
 
 void CommitWriter::commit_aggregate(const PendingAggregate& aggregate, const ObjectId& tree) {
-  const std::int64_t time_us = aggregate.last_us();
+  const std::int64_t time_us = clock_us_;
   if (!aggregate.has_changes()) {  // The deferred changes were undone or have been committed.
     const Seq seq = branches_.last_seq();
     return add_daemon_commit(tree, seq, time_us,
@@ -543,7 +547,7 @@ void CommitWriter::commit_aggregate(const PendingAggregate& aggregate, const Obj
   const ObjectId parent = branches_.head().commit;
   const ObjectId commit =
       branches_.write_commit(tree, {&parent, 1}, format_author(author), time_us,
-                             aggregate.message(branches_.last_seq(), branches_.boot_id()));
+                             aggregate.message(branches_.last_seq(), time_us, branches_.boot_id()));
   branches_.advance(commit, tree, branches_.last_seq(), time_us);
 }
 
@@ -730,6 +734,7 @@ void CommitWriter::add_daemon_commit(const ObjectId& tree, Seq seq, std::int64_t
                                                  format_author(daemon), time_us, message);
   branches_.advance(commit, tree, seq, time_us);
   branches_.set_last_seq(seq);
+  clock_us_ = time_us;
 }
 
 std::string CommitWriter::format_author(const MessageParts& parts) {

@@ -172,6 +172,9 @@ class CommitWriter {
   SquashPolicy squash_policy_;
   PendingSquash squash_;
   std::int64_t lag_us_ = 0;
+  // The time of the last record or commit. An aggregate commit has this time, and not that of its
+  // own changes, because its tree includes everything up to here.
+  std::int64_t clock_us_ = 0;
 
   HistoryQuota quota_;
   QuotaFile quota_file_;

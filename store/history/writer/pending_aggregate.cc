@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "protocol/path.hh"
+#include "store/history/format/clock.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/meta_file.hh"
 
@@ -39,7 +40,6 @@ bool PendingAggregate::extract_overlapping(std::span<const Change> changes,
       continue;
     }
     for (auto it = nearest(change.path); it != nodes_.end(); it = nearest(change.path)) {
-      overlapping.last_us_ = std::max(overlapping.last_us_, it->second.last_us);
       overlapping.records_ += std::max<std::uint64_t>(1, it->second.writes);
       overlapping.nodes_.insert(nodes_.extract(it));
     }
@@ -54,7 +54,6 @@ void PendingAggregate::count_record(const CommitRecord& record) {
   if (records_++ == 0) first_seq_ = record.seq;
   created_count_ = 0;
   last_seq_ = record.seq;
-  last_us_ = record.time_us;
 }
 
 void PendingAggregate::add(const CommitRecord& record, DomId payer, const Change& change,
@@ -114,8 +113,11 @@ void PendingAggregate::postpone(std::int64_t from_us, std::int64_t duration_us) 
 }
 
 bool PendingAggregate::is_due(std::int64_t time_us, const HistoryQuota& quota) {
-  if (empty()) return false;
   // Do not let a clock that was set back extend the delay.
+  if (is_set_back(checked_us_, time_us))
+    not_before_us_ = time_us + std::max<std::int64_t>(not_before_us_ - checked_us_, 0);
+  checked_us_ = time_us;
+  if (empty()) return false;
   first_us_ = std::min(first_us_, time_us);
   not_before_us_ = std::min(not_before_us_, time_us + HistoryQuota::kDayUs);
   if (time_us < std::max(first_us_ + kDelayUs, not_before_us_)) return false;
@@ -193,7 +195,8 @@ std::optional<DomId> PendingAggregate::sole_author() const noexcept {
   return author;
 }
 
-std::string PendingAggregate::message(Seq after_seq, std::string_view boot_id) const {
+std::string PendingAggregate::message(Seq after_seq, std::int64_t time_us,
+                                      std::string_view boot_id) const {
   std::vector<FormattedChange> all_changes;
   std::string lines;
   std::size_t listed_count = 0;
@@ -231,7 +234,7 @@ std::string PendingAggregate::message(Seq after_seq, std::string_view boot_id) c
                                  .after_seq = after_seq,
                                  .first_seq = first_seq_,
                                  .last_seq = last_seq_,
-                                 .last_us = last_us_,
+                                 .last_us = time_us,
                                  .count = records_,
                                  .single_domain = sole_author().has_value(),
                                  .lines = lines});
@@ -267,7 +270,6 @@ void PendingAggregate::clear() {
   nodes_.clear();
   stale_ = {};
   created_count_ = records_ = 0;
-  last_us_ = 0;
 }
 
 }  // namespace vxs::store

@@ -45,8 +45,6 @@ class PendingAggregate {
 
   /// Counts a record of an over-quota guest. Call it even if none of the record's changes is added.
   void count_record(const CommitRecord& record);
-  /// The time of the last record counted.
-  [[nodiscard]] std::int64_t last_us() const noexcept { return last_us_; }
   /// Adds one change of that record. For kCreate and kWrite, `value` is the text that the commit
   /// message shows for the value. `payer` is the over-quota guest, which need not be the author.
   void add(const CommitRecord& record, DomId payer, const Change& change, std::string value);
@@ -76,7 +74,8 @@ class PendingAggregate {
   /// Returns the guest that both made and pays for all pending changes, if there is one.
   [[nodiscard]] std::optional<DomId> sole_author() const noexcept;
   /// Returns the message of the aggregate commit that follows record `after_seq`.
-  [[nodiscard]] std::string message(Seq after_seq, std::string_view boot_id) const;
+  [[nodiscard]] std::string message(Seq after_seq, std::int64_t time_us,
+                                    std::string_view boot_id) const;
   void clear();
 
  private:
@@ -109,7 +108,7 @@ class PendingAggregate {
   std::uint64_t created_count_ = 0;  // number of nodes created by the last record
   Seq first_seq_ = 0, last_seq_ = 0;
   std::uint64_t records_ = 0;
-  std::int64_t last_us_ = 0;
+  std::int64_t checked_us_ = 0;     // time of the last is_due()
   std::int64_t first_us_ = 0;       // time of the first pending change
   std::int64_t not_before_us_ = 0;  // earliest time for the next aggregate
 };

@@ -63,7 +63,7 @@ int run(Context& context, const PinOptions& options) {
   }
   if (const auto valid = store::check_pin_name(options.name); !valid)
     return report(context, valid.error());
-  const auto repository = open_history(context);
+  const auto repository = open_history_for_update(context);
   if (!repository) return report(context, repository.error());
   const auto commit =
       find_revision(*repository, options.revision.empty() ? "now" : options.revision);
@@ -97,7 +97,7 @@ int list_pins(Context& context) {
                              Subject::kHost);
   }
   std::ranges::stable_sort(pins, std::ranges::greater{},
-                           [](const auto& pin) { return pin.second.time_us; });
+                           [](const auto& pin) { return pinned_seq(pin.second); });
   for (const auto& [name, commit] : pins) {
     if (context.json()) {
       context.out.write(pin_json_line(name, commit));

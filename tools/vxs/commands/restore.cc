@@ -489,7 +489,7 @@ void print_kept(const std::vector<std::string>& kept) {
 
 Result<RestoreSource> read_source(const Context& context, const RestoreOptions& options,
                                   bool is_first_attempt) {
-  const auto repository = VXS_TRY(open_history(context));
+  const auto repository = VXS_TRY(open_history_for_update(context));
   const auto head = VXS_TRY(repository.main_head());
   const auto head_commit = VXS_TRY(reader::read_commit_head(repository, head));
   const auto target = VXS_TRY(resolve_path(repository, head, options.path));

@@ -29,7 +29,13 @@ Result<ShowTarget> find_commit(const reader::Repository& repository, const std::
   const bool by_seq = revision.kind == reader::Revision::Kind::kSeq;
   const auto id = VXS_TRY(by_seq ? reader::find_seq(repository, revision.seq)
                                  : reader::resolve_revision(repository, revision));
-  const auto commit = VXS_TRY(reader::skip_markers(repository, id));
+  auto commit = VXS_TRY(reader::skip_markers(repository, id));
+  // An aggregate commit must not hide the change whose time it shares.
+  while (revision.kind == reader::Revision::Kind::kTime && commit.aggregated) {
+    const auto parent = VXS_TRY(reader::skip_markers(repository, commit.first_parent));
+    if (parent.time_us < std::min(commit.time_us, revision.from_us)) break;
+    commit = parent;
+  }
   if (commit.is_boundary && !commit.gap) {
     return not_found(
         fmt::format("cannot show {}: older history has expired, and only the tree of #{} remains",

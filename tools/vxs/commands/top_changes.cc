@@ -188,8 +188,9 @@ class Top {
   template <typename Paths>
   void add(const store::ObjectId& commit, std::int64_t time_us, std::string_view writer,
            const Paths& paths, std::uint64_t count) {
-    if (last_us_ == 0) last_us_ = time_us;
-    first_us_ = time_us;
+    // The records of an aggregate commit are older than the commits before it.
+    last_us_ = std::max(last_us_, time_us);
+    first_us_ = changes_ == 0 ? time_us : std::min(first_us_, time_us);
     changes_ += count;
     if (paths.empty()) ++unranked_;
     bool is_first = true;

@@ -11,7 +11,9 @@
 
 #include "store/base/result.hh"
 #include "store/base/time_text.hh"
+#include "store/history/format/clock.hh"
 #include "store/history/reader/commit_chain.hh"
+#include "store/history/reader/timeline.hh"
 #include "tools/vxs/context/expired.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
@@ -88,7 +90,6 @@ void count_stamps(const std::vector<store::IndexPart::Stamp>& stamps,
   ActivityInterval* interval = &intervals.back();
   for (const auto [seq, time_us] : stamps) {
     if (time_us < interval->start_us || time_us >= interval->end_us) {
-      // A time can be out of bounds if the clock was set back.
       const std::int64_t offset = std::clamp(time_us, from, intervals.back().end_us - 1) - from;
       interval = &intervals[static_cast<std::size_t>(offset / width)];
     }
@@ -96,6 +97,34 @@ void count_stamps(const std::vector<store::IndexPart::Stamp>& stamps,
     interval->first_seq = std::min(interval->first_seq, seq);
     interval->last_seq = std::max(interval->last_seq, seq);
   }
+}
+
+/// Counts commits, given newest first, whose timestamps may be out of order. A misdated commit
+/// counts at the time of its neighbour.
+Result<std::vector<ActivityInterval>> count_unordered(const reader::Repository& repository,
+                                                      const reader::LogFilter& filter,
+                                                      std::vector<store::IndexPart::Stamp> stamps,
+                                                      std::uint64_t count) {
+  constexpr auto kTime = &store::IndexPart::Stamp::time_us;
+  const auto misdated =
+      VXS_TRY(reader::find_misdated(repository, std::ranges::min(stamps, {}, kTime).time_us));
+  for (auto& [seq, time_us] : stamps) {
+    const auto range =
+        std::ranges::lower_bound(misdated, seq, {}, &reader::MisdatedRange::last_seq);
+    if (range != misdated.end() && range->first_seq <= seq) time_us = range->time_us;
+  }
+  const auto [first, last] = std::ranges::minmax(stamps, {}, kTime);
+  auto intervals = make_intervals(filter, first.time_us, last.time_us, count);
+  count_stamps(stamps, intervals);
+  return intervals;
+}
+
+/// Returns true if the timestamps are plausible, in order, and not after `newer_us`.
+bool are_ordered(const std::vector<store::IndexPart::Stamp>& stamps, std::int64_t newer_us) {
+  return std::ranges::all_of(stamps, [&](const store::IndexPart::Stamp& stamp) {
+    return stamp.time_us >= store::kEarliestSetClockUs &&
+           stamp.time_us <= std::exchange(newer_us, stamp.time_us);
+  });
 }
 
 /// Counts all commits in the range of `filter`. The result is empty if there are none.
@@ -106,8 +135,24 @@ Result<std::vector<ActivityInterval>> count_range(const reader::Repository& repo
   if (parts.empty()) return {};
   auto intervals = make_intervals(filter, parts.back().stamps(filter).back().time_us,
                                   parts.front().stamps(filter).front().time_us, count);
-  for (const ActivityPart& part : parts) count_stamps(part.stamps(filter), intervals);
-  return intervals;
+  std::int64_t newer_us = INT64_MAX;
+  const auto count_if_ordered = [&](const ActivityPart& part) {
+    const auto stamps = part.stamps(filter);
+    if (!are_ordered(stamps, newer_us)) return false;
+    if (!stamps.empty()) newer_us = stamps.back().time_us;
+    count_stamps(stamps, intervals);
+    return true;
+  };
+  if (std::ranges::all_of(parts, count_if_ordered)) return intervals;
+  std::size_t total = 0;
+  for (const ActivityPart& part : parts) total += part.part.size();
+  std::vector<store::IndexPart::Stamp> all;
+  all.reserve(total);
+  for (const ActivityPart& part : parts) {
+    const auto stamps = part.stamps(filter);
+    all.insert(all.end(), stamps.begin(), stamps.end());
+  }
+  return count_unordered(repository, filter, std::move(all), count);
 }
 
 /// Counts the commits that have a selected change. The result is empty if there are none.
@@ -126,6 +171,8 @@ Result<std::vector<ActivityInterval>> count_selected(const reader::Repository& r
   }));
   VXS_TRY(matches);
   if (stamps.empty()) return {};
+  if (!are_ordered(stamps, INT64_MAX))
+    return count_unordered(repository, selection.filter(), std::move(stamps), count);
   auto intervals =
       make_intervals(selection.filter(), stamps.back().time_us, stamps.front().time_us, count);
   count_stamps(stamps, intervals);

@@ -10,6 +10,7 @@
 #include "daemon/client/query/queries.hh"
 #include "store/base/result.hh"
 #include "store/history/reader/revision_lookup.hh"
+#include "store/history/reader/timeline.hh"
 #include "store/history/reader/vm.hh"
 #include "store/history/reader/watches.hh"
 #include "store/xen/paths.hh"
@@ -242,7 +243,12 @@ Result<bool> add_watches_at(RecordedWatchList& list, const reader::Repository& r
   reader::WatchPoint point{commit.message.newest_seq()};
   if (revision.kind == reader::Revision::Kind::kHead) point = {};
   if (revision.kind == reader::Revision::Kind::kSeq) point.seq = revision.seq;
-  if (revision.kind == reader::Revision::Kind::kTime) point.time_us = revision.to_us;
+  if (revision.kind == reader::Revision::Kind::kTime) {
+    const auto position =
+        VXS_TRY(reader::locate_time(repository, revision.from_us, revision.to_us));
+    point.time_us = revision.to_us;
+    if (position.next) point.max_seq = position.next->seq;
+  }
   const auto head = VXS_TRY(repository.main_head());
   const auto events = VXS_TRY(reader::read_watches_at(repository, head, point));
   if (!events) return false;

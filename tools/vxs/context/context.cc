@@ -3,15 +3,18 @@
 #include <fmt/format.h>
 
 #include <filesystem>
+#include <set>
 
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
 #include "store/base/error_text.hh"
 #include "store/base/result.hh"
 #include "store/history/reader/revision_lookup.hh"
+#include "store/history/reader/timeline.hh"
 #include "store/xen/paths.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/ha_member.hh"
+#include "tools/vxs/output/json.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
@@ -21,6 +24,19 @@ void note_history_end(std::int64_t end_us) {
   print_error(fmt::format(
       "note: the history ends at {}, the last recorded moment; later changes are unknown",
       reader::format_local_time(end_us)));
+}
+
+void note_ambiguous_time(const Context& context, const reader::TimePosition& position) {
+  const std::string message =
+      fmt::format("{}; using #{}", position.describe_ambiguity(), position.candidates.front().seq);
+  print_error("note: " + message);
+  if (!context.json()) return;
+  Json seqs = Json::array();
+  for (const reader::CommitHead& commit : position.candidates) seqs.push_back(commit.seq);
+  const Json json{{"time", reader::format_utc_time(position.time_us)},
+                  {"candidate_seqs", seqs},
+                  {"message", message}};
+  context.out.add_footer(json_line("ambiguous_time", json));
 }
 
 /// Whether the repository is evidently not a history. An empty or unreadable one may be a history.
@@ -101,6 +117,22 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   if (repository && is_copy) repository->mark_as_copy();
   if (repository && !is_synced) repository->set_end_reporter(note_history_end);
   if (is_current != nullptr) *is_current = is_synced;
+  if (!repository) return repository;
+  repository->set_ambiguity_handler(
+      [context, noted = std::set<std::int64_t>()](const reader::TimePosition& position) mutable {
+        if (noted.insert(position.time_us).second) note_ambiguous_time(context, position);
+        return Result<void>{};
+      });
+  return repository;
+}
+
+Result<reader::Repository> open_history_for_update(const Context& context) {
+  auto repository = open_history(context);
+  if (!repository) return repository;
+  repository->set_ambiguity_handler([](const reader::TimePosition& position) -> Result<void> {
+    return with_hint(rejected("cannot select a revision: " + position.describe_ambiguity()),
+                     "give a sequence number instead of the time");
+  });
   return repository;
 }
 

@@ -41,6 +41,10 @@ struct Context {
 [[nodiscard]] Result<reader::Repository> open_history(const Context& context,
                                                       bool* is_current = nullptr);
 
+/// Like open_history(), for a command that modifies something. An ambiguous time is then an error
+/// (kRejected) instead of a note.
+[[nodiscard]] Result<reader::Repository> open_history_for_update(const Context& context);
+
 /// Resolves a revision (REV), including a pin name, to a commit.
 [[nodiscard]] Result<store::ObjectId> find_revision(const reader::Repository& repository,
                                                     std::string_view revision);

@@ -210,8 +210,7 @@ class InstanceScanner {
   Result<void> scan_part(const store::IndexPart& part, std::size_t first,
                          const reader::CommitIdLookup& id_of) {
     const bool leaves_range =
-        is_in_range_ && (part.oldest_seq() <= query_.after_seq ||
-                         (query_.since_us && part.earliest_us() < *query_.since_us));
+        is_in_range_ && query_.after_seq != 0 && part.oldest_seq() <= query_.after_seq;
     const auto stamps = leaves_range ? part.stamps() : std::vector<store::IndexPart::Stamp>();
     const auto found = part.find([this](const CommitKey& key) { return is_relevant(key); },
                                  [this](const CommitKey& key) { return prune(key); });
@@ -222,17 +221,12 @@ class InstanceScanner {
       for (; match != found.matches.end() && match->commit == commit; ++match)
         keys.push_back(found.key(*match));
       if (commit < first) continue;
-      if (leaves_range && is_before_range(stamps[commit])) is_in_range_ = false;
+      if (leaves_range && stamps[commit].seq <= query_.after_seq) is_in_range_ = false;
       VXS_TRY(scan_commit({age_ + commit, id_of(commit)}, keys));
     }
     age_ += part.size();
     if (age_ > query_.max_commits) is_stopped_ = true;
     return {};
-  }
-
-  [[nodiscard]] bool is_before_range(const store::IndexPart::Stamp& stamp) const {
-    return (query_.after_seq != 0 && stamp.seq <= query_.after_seq) ||
-           stamp.time_us < query_.since_us.value_or(stamp.time_us);
   }
 
   Result<void> scan_commit(const CommitRef& commit, std::span<const CommitKey> keys) {

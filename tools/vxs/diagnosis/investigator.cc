@@ -8,6 +8,7 @@
 
 #include "store/base/time_text.hh"
 #include "store/history/reader/revision_lookup.hh"
+#include "store/history/reader/timeline.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/vm.hh"
 #include "store/xen/device.hh"
@@ -67,26 +68,26 @@ Result<Investigator> Investigator::open(const CommonOptions& common,
                                         const std::string& revision) {
   const auto main = VXS_TRY(repository.main_head());
   const auto newest = VXS_TRY(reader::read_commit_head(repository, main));
+  const std::int64_t end_us = VXS_TRY(reader::time_reached(repository, newest));
   // The user of --repository knows that the history may be a copy.
   const bool is_copy = !common.repository.empty();
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   const std::int64_t now_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
   const auto at_end = [&] {
-    if (is_copy) return Investigator(common, repository, newest, newest.time_us);
-    if (is_current)
-      return Investigator(common, repository, newest, std::max(newest.time_us, now_us));
-    repository.report_end(newest.time_us);
-    return Investigator(common, repository, newest, newest.time_us);
+    if (is_copy) return Investigator(common, repository, newest, end_us);
+    if (is_current) return Investigator(common, repository, newest, now_us);
+    repository.report_end(end_us);
+    return Investigator(common, repository, newest, end_us);
   };
   if (revision.empty()) return at_end();
   const auto parsed = VXS_TRY(reader::parse_revision(repository, revision));
   const auto id = VXS_TRY(reader::resolve_revision(repository, parsed));
   const auto head = VXS_TRY(reader::read_commit_head(repository, id));
   const bool is_time = parsed.kind == reader::Revision::Kind::kTime;
-  const bool is_unrecorded = is_time && parsed.from_us > newest.time_us && !is_current;
+  const bool is_unrecorded = is_time && parsed.from_us > end_us && !is_current;
   if (parsed.kind == reader::Revision::Kind::kHead || (is_unrecorded && !is_copy)) return at_end();
-  return Investigator(common, repository, head,
-                      std::max(head.time_us, is_time ? parsed.from_us : 0));
+  const std::int64_t head_us = VXS_TRY(reader::time_reached(repository, head));
+  return Investigator(common, repository, head, std::max(head_us, is_time ? parsed.from_us : 0));
 }
 
 Result<Instance> Investigator::find(const std::string& vm) const {
