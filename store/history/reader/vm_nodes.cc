@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "store/history/reader/change_log.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_view.hh"
 #include "store/xen/paths.hh"
 #include "store/xen/place.hh"
@@ -53,6 +54,7 @@ bool exists_after(const Repository& repository, const HistoryCommit& commit,
 Result<VmNodes> VmNodes::find(const Repository& repository, const ObjectId& head,
                               const DomainInstance& vm) {
   VmNodes nodes(vm.domid);
+  nodes.may_lack_links_ = VXS_TRY(history_source(repository)).is_partial;
   VXS_TRY(nodes.find_uuids(repository, head, vm));
   VXS_TRY(nodes.find_uuid_reuse(repository, head));
   return nodes;
@@ -65,7 +67,9 @@ Result<void> VmNodes::find_uuids(const Repository& repository, const ObjectId& h
   LogFilter filter;
   filter.after_seq = std::max<Seq>(vm.from_seq, 1) - 1;
   filter.key_filters.emplace_back([&](const CommitKey& key) {
-    return may_touch(key, link) || (key.is_node() && key.text == domain_path);
+    return may_touch(key, link) || (key.is_node() && key.text == domain_path) ||
+           ((key.kind == CommitKey::Kind::kNodeCreated || key.kind == CommitKey::Kind::kSubtree) &&
+            unknown_driver(key.text) != 0);
   });
   Seq next_change = ~Seq{0};
   bool next_is_removal = false;
@@ -85,6 +89,7 @@ Result<void> VmNodes::find_uuids(const Repository& repository, const ObjectId& h
   VXS_TRY(walk_log(repository, head, filter, [&](const HistoryCommit& commit) {
     const Seq seq = commit.message.newest_seq();
     if (seq > vm.to_seq && exists_after(repository, commit, domain_path)) last_seq_ = seq - 1;
+    if (seq <= vm.to_seq) add_drivers(repository, commit);
     const auto value = link_after(repository, commit, link);
     if (!value) return true;
     add(*value, seq);
@@ -95,8 +100,54 @@ Result<void> VmNodes::find_uuids(const Repository& repository, const ObjectId& h
   if (!earlier.is_null()) {
     const CommitHead commit = VXS_TRY(read_commit_head(repository, earlier));
     add(link_in(repository, commit.tree, link), 0);
+    if (TreeView(repository, commit.tree)
+            .find(xen::domain_path(domid_, "device"))
+            .value_or(std::nullopt)) {
+      add_linked_drivers(repository, commit.tree);
+      const CommitHead oldest = VXS_TRY(oldest_commit(repository));
+      if (oldest.seq >= vm.from_seq) add_linked_drivers(repository, oldest.tree);
+    }
   }
   return {};
+}
+
+DomId VmNodes::unknown_driver(std::string_view path) const {
+  // This runs for many index keys, so reject most of them without a complete parse.
+  std::string_view rest = path;
+  const DomId host = xen::consume_domain_path(rest).value_or(0);
+  if (host == 0 || !rest.starts_with(xen::kBackendPrefix) || drivers_.contains(host)) return 0;
+  const xen::Place place = xen::parse(path);
+  return place.area == xen::Area::kBackends && place.domid == domid_ && place.key.empty()
+             ? host
+             : DomId{0};
+}
+
+void VmNodes::add_drivers(const Repository& repository, const HistoryCommit& commit) {
+  const auto& requests = commit.message.requests;
+  for (const RequestTrailer& request : requests) {
+    const DomId host = unknown_driver(request.path);
+    // The daemon's clean-up after a guest has no domid.
+    if (host != 0 && request.op() != Op::kRm && commit.message.domid().value_or(host) != host)
+      drivers_.insert(host);
+  }
+  if (requests.empty() || !requests.back().is_listed()) add_linked_drivers(repository, commit.tree);
+}
+
+void VmNodes::add_linked_drivers(const Repository& repository, const ObjectId& root) {
+  const TreeView tree(repository, root);
+  const auto children = [&](const HistoryNode& node) {
+    return tree.children(node).value_or(std::vector<HistoryChild>());
+  };
+  const std::string path = xen::domain_path(domid_, "device");
+  const auto devices = tree.find(path).value_or(std::nullopt);
+  if (!devices) return;
+  for (const HistoryChild& type : children(*devices)) {
+    for (const HistoryChild& device : children(type.node)) {
+      const std::string link = xen::frontend_path(domid_, type.name, device.name) + "/backend";
+      if (const DomId host = unknown_driver(link_in(repository, root, link)); host != 0)
+        drivers_.insert(host);
+    }
+  }
 }
 
 Result<void> VmNodes::find_uuid_reuse(const Repository& repository, const ObjectId& head) {
@@ -128,8 +179,9 @@ Result<void> VmNodes::find_uuid_reuse(const Repository& repository, const Object
   });
 }
 
-bool VmNodes::may_be_shared_ancestor(std::string_view path) noexcept {
+bool VmNodes::may_be_shared_ancestor(std::string_view path) const {
   const xen::Place place = xen::parse(path);
+  if (place.area == xen::Area::kDomain && drivers_.contains(place.host_domid)) return true;
   return place.domid.value_or(0) == 0 && place.uuid.empty();
 }
 
@@ -139,6 +191,11 @@ bool VmNodes::ever_contains(std::string_view path) const { return contains(path,
 
 bool VmNodes::contains(std::string_view path, Seq first, Seq last) const {
   const xen::Place place = xen::parse(path);
+  const bool is_backend =
+      place.area == xen::Area::kBackends || place.area == xen::Area::kBackendErrors;
+  if (is_backend && place.host_domid != 0 && place.host_domid != domid_ && !may_lack_links_ &&
+      !drivers_.contains(place.host_domid))
+    return false;
   return place.belongs_to(domid_) || std::ranges::any_of(uuids_, [&](const UuidRange& range) {
            return range.uuid == place.uuid && range.first <= last && first <= range.last;
          });

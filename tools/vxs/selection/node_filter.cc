@@ -105,8 +105,7 @@ bool NodeFilter::may_contain_below(std::string_view path) const {
   };
   if (!paths_.empty() && std::ranges::none_of(paths_, selects_below)) return false;
   if (!xen::parse(path).device.empty() && !is_in_device(path)) return false;
-  return !vm_nodes_ || vm_nodes_->ever_contains(path) ||
-         reader::VmNodes::may_be_shared_ancestor(path);
+  return !vm_nodes_ || vm_nodes_->ever_contains(path) || vm_nodes_->may_be_shared_ancestor(path);
 }
 
 bool NodeFilter::may_match(const store::CommitKey& key) const {
