@@ -23,12 +23,12 @@ vxs_library(vxs_tool
     output/report_filter.cc
     context/context.cc
     context/daemon_state.cc
-    context/expired.cc
     context/ha_member.cc
     context/history_command.cc
     context/history_sync.cc
     context/live_store.cc
     context/location.cc
+    context/missing.cc
     context/past_node.cc
     context/since.cc
     context/source_options.cc

@@ -13,7 +13,7 @@
 namespace vxs::store::reader {
 namespace {
 
-bool overlaps_query(const ExpiredRange& range, const ChainQuery& query) {
+bool overlaps_query(const MissingRange& range, const ChainQuery& query) {
   return range.last_seq > query.after_seq &&
          (!query.up_to_seq || range.first_seq <= *query.up_to_seq) &&
          (!query.since_us || range.end_us >= *query.since_us) &&
@@ -27,7 +27,7 @@ std::vector<MissingPeriod> recorded_periods(const Repository& repository) {
 }
 
 /// Divides the range before a boundary by its causes.
-std::vector<MissingPeriod> split_by_cause(const Repository& repository, const ExpiredRange& range) {
+std::vector<MissingPeriod> split_by_cause(const Repository& repository, const MissingRange& range) {
   std::vector<MissingPeriod> known = recorded_periods(repository);
   // Even a clone shows the damage that has destroyed a head.
   const auto stored = parse_commit(
@@ -59,13 +59,13 @@ std::vector<MissingPeriod> split_by_cause(const Repository& repository, const Ex
 
 /// Sets the periods of a range before a boundary.
 void add_causes(const Repository& repository, const ChainQuery& query, bool is_on_failed,
-                ExpiredRange& range) {
+                MissingRange& range) {
   range.periods = split_by_cause(repository, range);
   std::vector<MissingPeriod> relevant;
   for (const MissingPeriod& period : range.periods) {
     // The boundaries of `failed` do not coincide with the ends of the epochs.
     if (is_on_failed && period.cause == LossCause::kUnknown) continue;
-    const ExpiredRange part{.first_seq = period.first,
+    const MissingRange part{.first_seq = period.first,
                             .last_seq = period.last,
                             .start_us = period.start_us,
                             .end_us = period.end_us};
@@ -82,7 +82,7 @@ std::optional<std::size_t> prune_all_but_root(const CommitKey& key) {
 
 }  // namespace
 
-std::vector<LossCause> ExpiredRange::causes() const {
+std::vector<LossCause> MissingRange::causes() const {
   std::vector<LossCause> found;
   for (const MissingPeriod& period : periods) {
     if (std::ranges::count(found, period.cause) == 0) found.push_back(period.cause);
@@ -91,19 +91,19 @@ std::vector<LossCause> ExpiredRange::causes() const {
   return found;
 }
 
-bool ExpiredRange::has_expired() const {
+bool MissingRange::has_expired() const {
   return std::ranges::all_of(
       causes(), [](LossCause cause) { return loss_info(cause).kind == LossKind::kExpiry; });
 }
 
-std::string ExpiredRange::reason() const {
+std::string MissingRange::reason() const {
   std::string reasons;
   for (const LossCause cause : causes())
     reasons.append(reasons.empty() ? "" : ", ").append(loss_info(cause).reason);
   return reasons;
 }
 
-std::string ExpiredRange::describe() const {
+std::string MissingRange::describe() const {
   const char* const removal = has_expired() ? "history has expired" : "history is missing";
   const char* const loss = is_gap ? "changes may be missing" : removal;
   const std::string end =
@@ -113,9 +113,9 @@ std::string ExpiredRange::describe() const {
                      format_local_time(*start_us), end);
 }
 
-Result<std::vector<ExpiredRange>> find_expired(const Repository& repository, const ObjectId& newest,
+Result<std::vector<MissingRange>> find_removed(const Repository& repository, const ObjectId& newest,
                                                const ChainQuery& query) {
-  std::vector<ExpiredRange> ranges;
+  std::vector<MissingRange> ranges;
   if (repository.shallow().empty()) return ranges;
   std::vector<ObjectId> candidates;
   VXS_TRY(walk_index_parts(repository, newest,
@@ -127,7 +127,7 @@ Result<std::vector<ExpiredRange>> find_expired(const Repository& repository, con
   for (const ObjectId& id : candidates) {
     const CommitHead commit = VXS_TRY(read_commit_head(repository, id));
     if (!commit.is_boundary) continue;
-    ExpiredRange range{.boundary = id, .last_seq = commit.seq, .end_us = commit.time_us};
+    MissingRange range{.boundary = id, .last_seq = commit.seq, .end_us = commit.time_us};
     if (!commit.first_parent.is_null()) {
       const CommitHead before = VXS_TRY(read_commit_head(repository, commit.first_parent));
       range.first_seq = before.seq + 1;
@@ -140,7 +140,7 @@ Result<std::vector<ExpiredRange>> find_expired(const Repository& repository, con
   return ranges;
 }
 
-Result<std::optional<ExpiredRange>> find_gap_before(const Repository& repository,
+Result<std::optional<MissingRange>> find_gap_before(const Repository& repository,
                                                     const HistoryCommit& commit) {
   const CommitMessage& message = commit.message;
   if ((!message.gap && !message.is_reset()) || commit.is_boundary() ||
@@ -164,7 +164,7 @@ Result<std::optional<ExpiredRange>> find_gap_before(const Repository& repository
   while (before.is_after_seq && !before.is_boundary && !before.first_parent.is_null())
     before = VXS_TRY(read_commit_head(repository, before.first_parent));
   period.start_us = before.time_us;
-  return ExpiredRange{
+  return MissingRange{
       .boundary = commit.id,
       .first_seq = period.first,
       .last_seq = period.last,
@@ -181,11 +181,11 @@ Result<bool> ends_all_domains(const Repository& repository, const HistoryCommit&
   return gap_hides_reset(commit.message.reason, commit.message.boot_id, parent.message.boot_id);
 }
 
-Result<std::vector<ExpiredRange>> find_missing(const Repository& repository, const ObjectId& newest,
+Result<std::vector<MissingRange>> find_missing(const Repository& repository, const ObjectId& newest,
                                                const ChainQuery& query) {
-  auto ranges = VXS_TRY(find_expired(repository, newest, query));
+  auto ranges = VXS_TRY(find_removed(repository, newest, query));
   // A hole between two markers of an idle host.
-  std::erase_if(ranges, [](const ExpiredRange& range) { return range.first_seq > range.last_seq; });
+  std::erase_if(ranges, [](const MissingRange& range) { return range.first_seq > range.last_seq; });
   // A gap affects both branches, but only `main` shows it. Its commit may follow the query's end.
   const ObjectId head = VXS_TRY(repository.main_head());
   std::vector<ObjectId> candidates;
@@ -205,7 +205,7 @@ Result<std::vector<ExpiredRange>> find_missing(const Repository& repository, con
     auto gap = VXS_TRY(find_gap_before(repository, commit));
     if (gap && overlaps_query(*gap, query)) ranges.push_back(*std::move(gap));
   }
-  std::ranges::stable_sort(ranges, std::greater<>(), &ExpiredRange::last_seq);
+  std::ranges::stable_sort(ranges, std::greater<>(), &MissingRange::last_seq);
   return ranges;
 }
 
@@ -215,10 +215,10 @@ Result<std::vector<MissingPeriod>> list_missing_periods(const Repository& reposi
   if (!head && head.error().kind == Error::Kind::kNotFound) return periods;
   if (!head) return tl::unexpected(head.error());
   const auto ranges = VXS_TRY(find_missing(repository, *head));
-  for (const ExpiredRange& range : ranges)
+  for (const MissingRange& range : ranges)
     periods.insert(periods.end(), range.periods.begin(), range.periods.end());
   for (const MissingPeriod& gap : recorded_periods(repository)) {
-    const auto hides_gap = [&](const ExpiredRange& range) {
+    const auto hides_gap = [&](const MissingRange& range) {
       return !range.is_gap && range.first_seq <= gap.last && gap.last <= range.last_seq;
     };
     if (!removes_epochs(gap.cause) && (gap.last == 0 || std::ranges::any_of(ranges, hides_gap)))
@@ -228,11 +228,11 @@ Result<std::vector<MissingPeriod>> list_missing_periods(const Repository& reposi
   return periods;
 }
 
-Result<std::optional<ExpiredRange>> find_expired_record(const Repository& repository, Seq seq) {
+Result<std::optional<MissingRange>> find_removed_record(const Repository& repository, Seq seq) {
   if (seq == 0 || repository.shallow().empty()) return std::nullopt;
   const ObjectId head = VXS_TRY(repository.main_head());
   const auto ranges =
-      VXS_TRY(find_expired(repository, head, {.after_seq = seq - 1, .up_to_seq = seq}));
+      VXS_TRY(find_removed(repository, head, {.after_seq = seq - 1, .up_to_seq = seq}));
   return ranges.empty() ? std::nullopt : std::optional(ranges.front());
 }
 

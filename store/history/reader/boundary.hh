@@ -20,7 +20,7 @@ namespace vxs::store::reader {
 
 /// The changes that are missing before a boundary or a gap commit. Times are microseconds since
 /// 1970.
-struct ExpiredRange {
+struct MissingRange {
   ObjectId boundary{};
   Seq first_seq = 0, last_seq = 0;         ///< Inclusive. `first_seq` is 0 unless this is a hole.
   std::optional<std::int64_t> start_us{};  ///< For a hole, the time of the commit before it.
@@ -41,18 +41,18 @@ struct ExpiredRange {
 
 /// Returns the removed ranges of the chain from `newest` that overlap the sequence numbers and
 /// times of `query`, newest first. This is cheap after a walk with the same bounds. Errors: kIo.
-[[nodiscard]] Result<std::vector<ExpiredRange>> find_expired(const Repository& repository,
+[[nodiscard]] Result<std::vector<MissingRange>> find_removed(const Repository& repository,
                                                              const ObjectId& newest,
                                                              const ChainQuery& query = {});
 
-/// Like find_expired(), but also returns the gaps. Errors: kIo.
-[[nodiscard]] Result<std::vector<ExpiredRange>> find_missing(const Repository& repository,
+/// Like find_removed(), but also returns the gaps. Errors: kIo.
+[[nodiscard]] Result<std::vector<MissingRange>> find_missing(const Repository& repository,
                                                              const ObjectId& newest,
                                                              const ChainQuery& query = {});
 
 /// Returns the gap that `commit` ends, if any. Excludes boundaries, and the gaps of an ingested
 /// history, which its caveats describe. Errors: kIo.
-[[nodiscard]] Result<std::optional<ExpiredRange>> find_gap_before(const Repository& repository,
+[[nodiscard]] Result<std::optional<MissingRange>> find_gap_before(const Repository& repository,
                                                                   const HistoryCommit& commit);
 
 /// Returns true if `commit` is a reset, or a gap commit that hides one. Errors: kIo.
@@ -64,7 +64,7 @@ struct ExpiredRange {
 [[nodiscard]] Result<std::vector<MissingPeriod>> list_missing_periods(const Repository& repository);
 
 /// Returns the removed range of `main` that contains the record `seq`, if any. Errors: kIo.
-[[nodiscard]] Result<std::optional<ExpiredRange>> find_expired_record(const Repository& repository,
+[[nodiscard]] Result<std::optional<MissingRange>> find_removed_record(const Repository& repository,
                                                                       Seq seq);
 
 }  // namespace vxs::store::reader

@@ -82,7 +82,7 @@ Result<ObjectId> find_state(const Repository& repository, const ObjectId& newest
 /// Fails if `query` overlaps an expired range of the chain from `newest`.
 Result<void> check_retained(const Repository& repository, const ObjectId& newest,
                             const ChainQuery& query, std::string_view name) {
-  const auto ranges = VXS_TRY(find_expired(repository, newest, query));
+  const auto ranges = VXS_TRY(find_removed(repository, newest, query));
   if (ranges.empty()) return {};
   return not_found(fmt::format("cannot find {}: {}", name, ranges.front().describe()));
 }

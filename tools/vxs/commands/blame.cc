@@ -11,7 +11,7 @@
 #include "tools/vxs/commits/entry_summary.hh"
 #include "tools/vxs/commits/transaction.hh"
 #include "tools/vxs/context/exit_code.hh"
-#include "tools/vxs/context/expired.hh"
+#include "tools/vxs/context/missing.hh"
 #include "tools/vxs/context/past_node.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
@@ -116,7 +116,7 @@ int run(Context& context, const BlameOptions& options) {
   }
   const auto head = reader::read_commit_head(*repository, found->commit);
   if (!head) return report(context, head.error());
-  const auto noted = note_expired(context, *repository, blamed_range(*nodes, head->seq));
+  const auto noted = note_missing(context, *repository, blamed_range(*nodes, head->seq));
   return noted ? kExitOk : report(context, noted.error());
 }
 

@@ -10,7 +10,7 @@
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commits/commit_details.hh"
 #include "tools/vxs/context/exit_code.hh"
-#include "tools/vxs/context/expired.hh"
+#include "tools/vxs/context/missing.hh"
 
 namespace vxs::tools {
 namespace {
@@ -70,14 +70,14 @@ Result<void> add_started_by(const reader::Repository& repository, reader::Histor
 }
 
 /// Reports if the commit that has the client's Started-By trailer has expired.
-Result<void> note_expired_started_by(Context& context, const reader::Repository& repository,
+Result<void> note_missing_started_by(Context& context, const reader::Repository& repository,
                                      const reader::HistoryCommit& commit) {
   if (!commit.started_by().empty()) return {};
   const Seq first_seq = reader::connection_of(commit).first_seq;
-  const auto range = VXS_TRY(reader::find_expired_record(repository, first_seq));
+  const auto range = VXS_TRY(reader::find_removed_record(repository, first_seq));
   if (!range) return {};
   if (context.json()) {
-    note_expired(context, {&*range, 1});
+    note_missing(context, {&*range, 1});
   } else {
     context.out.flush();
     print_error("note: the client's parent process is unknown: " + range->describe());
@@ -91,7 +91,7 @@ Result<void> show_commit(Context& context, const ShowOptions& options) {
   auto commit = VXS_TRY(read_shown_entry(repository, target));
   VXS_TRY(add_started_by(repository, commit));
   VXS_TRY(print_commit_details(context, repository, commit));
-  return note_expired_started_by(context, repository, commit);
+  return note_missing_started_by(context, repository, commit);
 }
 
 int run(Context& context, const ShowOptions& options) {

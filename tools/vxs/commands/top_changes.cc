@@ -20,7 +20,7 @@
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commits/entry.hh"
-#include "tools/vxs/context/expired.hh"
+#include "tools/vxs/context/missing.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -130,7 +130,7 @@ class Top {
                                                    unranked_, ""));
       context_.out.write("\n");
     }
-    return note_expired(context_, repository_, counted_);
+    return note_missing(context_, repository_, counted_);
   }
 
  private:

@@ -14,7 +14,7 @@
 #include "store/history/format/clock.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/timeline.hh"
-#include "tools/vxs/context/expired.hh"
+#include "tools/vxs/context/missing.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -224,7 +224,7 @@ Result<void> print_top_time(Context& context, const reader::Repository& reposito
   } else {
     write_histogram(context.out, intervals);
   }
-  return note_expired(context, repository, filter.range());
+  return note_missing(context, repository, filter.range());
 }
 
 }  // namespace vxs::tools

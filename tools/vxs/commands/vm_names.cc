@@ -13,7 +13,7 @@
 #include "store/history/reader/commit_chain.hh"
 #include "store/xen/paths.hh"
 #include "store/xen/place.hh"
-#include "tools/vxs/context/expired.hh"
+#include "tools/vxs/context/missing.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -40,10 +40,10 @@ class NameLister {
     };
     VXS_TRY(reader::walk_index_parts(repository_, head, visit_part));
     if (!status || is_done()) return status;
-    const auto expired = VXS_TRY(reader::find_expired(repository_, head));
-    for (const reader::ExpiredRange& range : expired) VXS_TRY(add_existing(range.boundary));
+    const auto expired = VXS_TRY(reader::find_removed(repository_, head));
+    for (const reader::MissingRange& range : expired) VXS_TRY(add_existing(range.boundary));
     if (seen_.empty()) return no_results(repository_, {}, "no named VMs in the history");
-    return note_expired(context_, repository_, {});
+    return note_missing(context_, repository_, {});
   }
 
  private:

@@ -20,7 +20,7 @@
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commands/vm_names.hh"
 #include "tools/vxs/context/exit_code.hh"
-#include "tools/vxs/context/expired.hh"
+#include "tools/vxs/context/missing.hh"
 #include "tools/vxs/context/since.hh"
 #include "tools/vxs/diagnosis/explanation.hh"
 #include "tools/vxs/diagnosis/instance_format.hh"
@@ -109,7 +109,7 @@ class VmLister {
         .after_seq = std::max(since.seq, is_full() ? listed_after_seq_ : 0),
         .up_to_seq = investigator_.head().seq,
         .since_us = since.time_us};
-    if (count_ != 0) return note_expired(context_, repository_, searched);
+    if (count_ != 0) return note_missing(context_, repository_, searched);
     const auto source = VXS_TRY(reader::history_source(repository_));
     if (options_.orphans && source.is_partial) {
       return not_found(

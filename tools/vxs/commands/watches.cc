@@ -19,8 +19,8 @@
 #include "tools/vxs/commits/matching_watches.hh"
 #include "tools/vxs/commits/watch_matcher.hh"
 #include "tools/vxs/context/exit_code.hh"
-#include "tools/vxs/context/expired.hh"
 #include "tools/vxs/context/live_store.hh"
+#include "tools/vxs/context/missing.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 #include "tools/vxs/selection/author_filter.hh"
@@ -278,7 +278,7 @@ Result<void> list_recorded_watches(Context& context, const WatchesOptions& optio
                                  has_revision ? "at this revision" : "in this history"));
   }
   list.print(context, all);
-  if (!list.empty()) return all ? note_expired(context, repository, {}) : Result<void>{};
+  if (!list.empty()) return all ? note_missing(context, repository, {}) : Result<void>{};
   std::string message = "no matching watches";
   if (!options.path.empty()) {
     const std::string hint = vm_path_hint(repository, options.path);

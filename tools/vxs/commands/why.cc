@@ -17,7 +17,7 @@
 #include "tools/vxs/cli/shared_options.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
-#include "tools/vxs/context/expired.hh"
+#include "tools/vxs/context/missing.hh"
 #include "tools/vxs/context/since.hh"
 #include "tools/vxs/diagnosis/explanation.hh"
 #include "tools/vxs/diagnosis/instance_format.hh"
@@ -152,7 +152,7 @@ class HostOverview {
       VXS_TRY(write_text());
       if (!scope.empty()) write_wrapped(context_.out, Colour::kNone, "Scope: " + scope);
     }
-    VXS_TRY(note_expired(
+    VXS_TRY(note_missing(
         context_, repository_,
         {.after_seq = since.seq, .up_to_seq = investigator_.head().seq, .since_us = since_us}));
     return problems_.empty() ? Verdict::kHealthy : problems_.front().diagnosis.verdict();

@@ -6,14 +6,14 @@
 #include <utility>
 #include <vector>
 
-#include "tools/vxs/context/expired.hh"
+#include "tools/vxs/context/missing.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 namespace {
 
 struct QueryLimits {
-  std::vector<reader::ExpiredRange> expired;
+  std::vector<reader::MissingRange> expired;
   std::vector<reader::OmittedAttempts> omitted;
   std::vector<std::string> notes;
 };
@@ -75,7 +75,7 @@ Result<void> note_coverage(Context& context, const reader::Repository& repositor
   context.out.flush();
   if (!context.out.is_open()) return {};
   const QueryLimits limits = VXS_TRY(find_query_limits(repository, searched));
-  note_expired(context, limits.expired);
+  note_missing(context, limits.expired);
   for (const auto& omitted : limits.omitted) note_omitted(context, omitted);
   for (const std::string& note : limits.notes) print_error("note: " + note);
   return {};

@@ -29,7 +29,7 @@ Result<Collision> look_up_collision(Collision collision, const reader::HistoryCo
     if (!record && record.error().kind != Error::Kind::kNotFound) {
       return tl::make_unexpected(record.error());
     }
-    const auto range = VXS_TRY(reader::find_expired_record(labels.repository(), *collision.seq));
+    const auto range = VXS_TRY(reader::find_removed_record(labels.repository(), *collision.seq));
     collision.is_removed = range.has_value();
   }
   if (collision.domid) collision.client = labels.label(transaction, *collision.domid);

@@ -162,8 +162,8 @@ class InstanceScanner {
         }));
     for (const DomId domid : matching) other_names_.erase(domid);
     // A name that was set before a boundary is not in the index.
-    const auto expired = VXS_TRY(reader::find_expired(repository_, newest.id));
-    for (const reader::ExpiredRange& range : expired) {
+    const auto expired = VXS_TRY(reader::find_removed(repository_, newest.id));
+    for (const reader::MissingRange& range : expired) {
       const auto boundary = VXS_TRY(reader::read_commit_head(repository_, range.boundary));
       const auto existing = VXS_TRY(list_domain_paths(
           {repository_, boundary.tree}, [&](DomId domid) { return other_names_.contains(domid); }));

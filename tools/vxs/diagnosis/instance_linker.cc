@@ -70,7 +70,7 @@ Result<std::optional<Instance>> InstanceLinker::diagnose(const InstanceLocation&
     VXS_TRY(link_earlier_runs(instance, recorded.history));
   if (recorded.history.previous_run || !inherited.empty())
     instance.diagnosis = diagnosis::diagnose(recorded.history, inherited);
-  if (seeks_loop) VXS_TRY(note_expired_runs(instance.diagnosis));
+  if (seeks_loop) VXS_TRY(note_missing_runs(instance.diagnosis));
   if (depth_ == Depth::kContext) VXS_TRY(note_change_before_crash(instance));
   return instance;
 }
@@ -159,11 +159,11 @@ Result<void> InstanceLinker::link_earlier_runs(const Instance& instance,
   return {};
 }
 
-Result<void> InstanceLinker::note_expired_runs(diagnosis::Diagnosis& diagnosis) const {
+Result<void> InstanceLinker::note_missing_runs(diagnosis::Diagnosis& diagnosis) const {
   const Lifecycle& vm = diagnosis.vm;
   const std::int64_t first_us =
       vm.short_runs.empty() ? vm.created_at.time_us : vm.short_runs.back().start_us;
-  const auto expired = VXS_TRY(reader::find_expired(
+  const auto expired = VXS_TRY(reader::find_removed(
       repository_, head_,
       {.since_us = first_us - diagnosis::kCrashLoopUptime, .until_us = first_us}));
   if (!expired.empty() && !vm.has_expired_start)

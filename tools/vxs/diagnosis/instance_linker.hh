@@ -61,7 +61,7 @@ class InstanceLinker {
   /// Sets `history.previous_run` and `history.short_runs`.
   [[nodiscard]] Result<void> link_earlier_runs(const Instance& instance,
                                                diagnosis::InstanceHistory& history);
-  [[nodiscard]] Result<void> note_expired_runs(diagnosis::Diagnosis& diagnosis) const;
+  [[nodiscard]] Result<void> note_missing_runs(diagnosis::Diagnosis& diagnosis) const;
   [[nodiscard]] Result<void> note_change_before_crash(Instance& instance) const;
 
   const store::reader::Repository& repository_;

@@ -11,14 +11,14 @@
 namespace vxs::tools {
 
 /// Prints notes on stderr or, with --json, one object per range. Call it after the results.
-void note_expired(Context& context, std::span<const reader::ExpiredRange> ranges);
+void note_missing(Context& context, std::span<const reader::MissingRange> ranges);
 
 /// Does the same for each missing range of `main` within the bounds of `query`. Errors: kIo.
-[[nodiscard]] Result<void> note_expired(Context& context, const reader::Repository& repository,
+[[nodiscard]] Result<void> note_missing(Context& context, const reader::Repository& repository,
                                         const reader::ChainQuery& query);
 
 /// Appends the same notes to an error message.
-void append_missing(std::string& message, std::span<const reader::ExpiredRange> ranges);
+void append_missing(std::string& message, std::span<const reader::MissingRange> ranges);
 
 /// Returns the kNotFound error for an empty result: `message`, followed by the missing ranges of
 /// `main` within the bounds of `query`. Returns kIo instead if they cannot be determined.

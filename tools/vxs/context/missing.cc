@@ -1,4 +1,4 @@
-#include "tools/vxs/context/expired.hh"
+#include "tools/vxs/context/missing.hh"
 
 #include <algorithm>
 #include <utility>
@@ -10,7 +10,7 @@ namespace vxs::tools {
 namespace {
 
 /// Describes the newest ranges, and counts the others.
-std::vector<std::string> describe_ranges(std::span<const reader::ExpiredRange> ranges) {
+std::vector<std::string> describe_ranges(std::span<const reader::MissingRange> ranges) {
   constexpr std::size_t kMaxDescribed = 5;
   std::vector<std::string> lines;
   for (const auto& range : ranges.first(std::min(ranges.size(), kMaxDescribed)))
@@ -25,14 +25,14 @@ std::vector<std::string> describe_ranges(std::span<const reader::ExpiredRange> r
 
 }  // namespace
 
-void note_expired(Context& context, std::span<const reader::ExpiredRange> ranges) {
+void note_missing(Context& context, std::span<const reader::MissingRange> ranges) {
   if (!context.json()) {
     context.out.flush();
     if (!context.out.is_open()) return;
     for (const std::string& line : describe_ranges(ranges)) print_error("note: " + line);
     return;
   }
-  for (const reader::ExpiredRange& range : ranges) {
+  for (const reader::MissingRange& range : ranges) {
     Json causes = Json::array();
     for (const store::LossCause cause : range.causes())
       causes.push_back(snake_case(loss_info(cause).name));
@@ -48,16 +48,16 @@ void note_expired(Context& context, std::span<const reader::ExpiredRange> ranges
   }
 }
 
-void append_missing(std::string& message, std::span<const reader::ExpiredRange> ranges) {
+void append_missing(std::string& message, std::span<const reader::MissingRange> ranges) {
   for (const std::string& line : describe_ranges(ranges)) message += "; " + line;
 }
 
-Result<void> note_expired(Context& context, const reader::Repository& repository,
+Result<void> note_missing(Context& context, const reader::Repository& repository,
                           const reader::ChainQuery& query) {
   if (!context.out.is_open()) return {};
   const auto head = VXS_TRY(repository.main_head());
   const auto ranges = VXS_TRY(reader::find_missing(repository, head, query));
-  note_expired(context, ranges);
+  note_missing(context, ranges);
   return {};
 }
 
