@@ -14,8 +14,10 @@ namespace vxs::store::reader {
 namespace {
 
 bool overlaps_query(const MissingRange& range, const ChainQuery& query) {
+  // A time within a gap corresponds to the last commit before the gap.
+  const bool ends_by_time = range.is_gap && query.until_us;
   return range.last_seq > query.after_seq &&
-         (!query.up_to_seq || range.first_seq <= *query.up_to_seq) &&
+         (!query.up_to_seq || ends_by_time || range.first_seq <= *query.up_to_seq) &&
          (!query.since_us || range.end_us >= *query.since_us) &&
          (!query.until_us || !range.start_us || *range.start_us < *query.until_us);
 }

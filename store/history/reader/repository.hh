@@ -22,6 +22,7 @@
 
 namespace vxs::store::reader {
 
+struct MissingRange;
 struct TimePosition;
 
 struct GitRefName {
@@ -57,6 +58,12 @@ class Repository {
   void set_ambiguity_handler(AmbiguityHandler handler) { ambiguity_handler_ = std::move(handler); }
   [[nodiscard]] Result<void> report_ambiguity(const TimePosition& position) const {
     return ambiguity_handler_ ? ambiguity_handler_(position) : Result<void>{};
+  }
+  /// Sets the function that receives the gap (boundary.hh) in which a requested time lies.
+  using GapReporter = std::function<void(const MissingRange&)>;
+  void set_gap_reporter(GapReporter reporter) { gap_reporter_ = std::move(reporter); }
+  void report_gap(const MissingRange& gap) const {
+    if (gap_reporter_) gap_reporter_(gap);
   }
   /// Returns the commit that refs/heads/main points to. Errors: kNotFound (no commits yet),
   /// kIo.
@@ -103,6 +110,7 @@ class Repository {
   bool is_copy_ = false;
   mutable EndReporter end_reporter_ = nullptr;
   AmbiguityHandler ambiguity_handler_;
+  GapReporter gap_reporter_;
   std::unique_ptr<Env> env_ = make_posix_env();
   mutable GitOdb odb_;
   mutable std::set<ObjectId> shallow_;

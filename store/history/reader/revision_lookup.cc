@@ -87,6 +87,13 @@ Result<void> check_retained(const Repository& repository, const ObjectId& newest
   return not_found(fmt::format("cannot find {}: {}", name, ranges.front().describe()));
 }
 
+Result<void> report_gaps(const Repository& repository, const ObjectId& head,
+                         const ChainQuery& query) {
+  const auto ranges = VXS_TRY(find_missing(repository, head, query));
+  for (const MissingRange& range : ranges) repository.report_gap(range);
+  return {};
+}
+
 Revision revision_of_commit(const ObjectId& id) {
   Revision revision;
   revision.kind = Revision::Kind::kCommit;
@@ -197,6 +204,7 @@ Result<ObjectId> resolve_revision(const Repository& repository, const Revision& 
     inside.up_to_seq = inside.after_seq + 1;
   }
   VXS_TRY(check_retained(repository, *head, inside, name));
+  if (is_time) VXS_TRY(report_gaps(repository, *head, inside));
   if (!found || !found->is_null()) return found;
   const auto oldest = VXS_TRY(find_oldest(repository, *head));
   return not_found(

@@ -14,6 +14,7 @@
 #include "store/xen/paths.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/ha_member.hh"
+#include "tools/vxs/context/missing.hh"
 #include "tools/vxs/output/json.hh"
 #include "tools/vxs/output/permission.hh"
 
@@ -118,6 +119,12 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   if (repository && !is_synced) repository->set_end_reporter(note_history_end);
   if (is_current != nullptr) *is_current = is_synced;
   if (!repository) return repository;
+  repository->set_gap_reporter(
+      [context, noted = std::set<Seq>()](const reader::MissingRange& gap) mutable {
+        if (!noted.insert(gap.last_seq).second) return;
+        print_error("note: " + gap.describe());
+        if (context.json()) context.out.add_footer(missing_json_line(gap));
+      });
   repository->set_ambiguity_handler(
       [context, noted = std::set<std::int64_t>()](const reader::TimePosition& position) mutable {
         if (noted.insert(position.time_us).second) note_ambiguous_time(context, position);

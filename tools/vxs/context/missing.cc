@@ -25,6 +25,21 @@ std::vector<std::string> describe_ranges(std::span<const reader::MissingRange> r
 
 }  // namespace
 
+std::string missing_json_line(const reader::MissingRange& range) {
+  Json causes = Json::array();
+  for (const store::LossCause cause : range.causes())
+    causes.push_back(snake_case(loss_info(cause).name));
+  const Json json{
+      {"first_seq", range.start_us ? Json(range.first_seq) : Json()},
+      {"last_seq", range.last_seq},
+      {"start_time", range.start_us ? Json(reader::format_utc_time(*range.start_us)) : Json()},
+      {"end_time", reader::format_utc_time(range.end_us)},
+      {"is_gap", range.is_gap},
+      {"causes", causes},
+      {"reason", range.reason()}};
+  return json_line("missing", json);
+}
+
 void note_missing(Context& context, std::span<const reader::MissingRange> ranges) {
   if (!context.json()) {
     context.out.flush();
@@ -32,20 +47,7 @@ void note_missing(Context& context, std::span<const reader::MissingRange> ranges
     for (const std::string& line : describe_ranges(ranges)) print_error("note: " + line);
     return;
   }
-  for (const reader::MissingRange& range : ranges) {
-    Json causes = Json::array();
-    for (const store::LossCause cause : range.causes())
-      causes.push_back(snake_case(loss_info(cause).name));
-    const Json json{
-        {"first_seq", range.start_us ? Json(range.first_seq) : Json()},
-        {"last_seq", range.last_seq},
-        {"start_time", range.start_us ? Json(reader::format_utc_time(*range.start_us)) : Json()},
-        {"end_time", reader::format_utc_time(range.end_us)},
-        {"is_gap", range.is_gap},
-        {"causes", causes},
-        {"reason", range.reason()}};
-    context.out.write(json_line("missing", json));
-  }
+  for (const reader::MissingRange& range : ranges) context.out.write(missing_json_line(range));
 }
 
 void append_missing(std::string& message, std::span<const reader::MissingRange> ranges) {

@@ -38,7 +38,7 @@ class HostTest(unittest.TestCase):
     def discard_journal(self):
         """Writes until the journal has dropped the records that the history does not retain."""
         journal = self.host.run_dir / ".vxenstored/journal"
-        segments = list(journal.glob("*.log"))
+        segments = list(journal.glob("segment-*"))
         self.assertTrue(segments, list(journal.iterdir()))
         while any(segment.exists() for segment in segments):
             for number in range(100):
