@@ -74,7 +74,7 @@ void add_missing_period(std::vector<MissingPeriod>& periods, MissingPeriod perio
 
 std::vector<MissingPeriod> read_missing_periods(RepositoryFiles& files) {
   std::vector<MissingPeriod> periods;
-  const std::string text = files.read_verified_state(kMissingFile).value_or("");
+  const std::string text = files.read_state(kMissingFile).value_or("");
   for (std::string_view line : split_lines(text)) {
     periods.push_back({parse_loss_cause(consume_until(line, ' ')), consume_seq_word(line),
                        consume_seq_word(line), consume_time_word(line), consume_time_word(line),
@@ -84,7 +84,7 @@ std::vector<MissingPeriod> read_missing_periods(RepositoryFiles& files) {
     if (epoch.is_set_aside)
       add_missing_period(periods, MissingPeriod::of(epoch, LossCause::kDamage));
   }
-  const std::string last_gap = files.read_verified_state(kLastGapFile).value_or("");
+  const std::string last_gap = files.read_state(kLastGapFile).value_or("");
   for (std::string_view line : split_lines(last_gap)) {
     const std::int64_t time_us = consume_time_word(line);
     const Seq first = consume_seq_word(line);
@@ -96,7 +96,7 @@ std::vector<MissingPeriod> read_missing_periods(RepositoryFiles& files) {
 
 Result<void> record_missing_periods(RepositoryFiles& files, std::span<const MissingPeriod> added) {
   if (added.empty()) return {};
-  VXS_TRY(files.read_verified_state(kMissingFile));  // A read error must not discard the entries.
+  VXS_TRY(files.read_state(kMissingFile));  // A read error must not discard the entries.
   std::vector<MissingPeriod> periods = read_missing_periods(files);
   for (const MissingPeriod& period : added) add_missing_period(periods, period);
   std::string text;

@@ -31,6 +31,7 @@ Result<Collision> look_up_collision(Collision collision, const reader::HistoryCo
     }
     const auto range = VXS_TRY(reader::find_removed_record(labels.repository(), *collision.seq));
     collision.is_removed = range.has_value();
+    collision.has_expired = range && range->has_expired();
   }
   if (collision.domid) collision.client = labels.label(transaction, *collision.domid);
   collision.author = collision.client;
@@ -52,7 +53,8 @@ Json Collision::json() const {
           {"client", or_null(client)},
           {"time", record ? commit_time_json(*record) : Json()},
           {"path", path},
-          {"is_removed", is_removed}};
+          {"is_removed", is_removed},
+          {"has_expired", has_expired}};
 }
 
 Result<std::optional<Collision>> find_cause(const reader::HistoryCommit& commit,

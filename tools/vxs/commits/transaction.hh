@@ -22,7 +22,8 @@ struct Collision {
   /// domain, and are empty if that is unknown too.
   std::string client{}, author{};
   std::optional<reader::HistoryCommit> record{};  ///< Not set if the history lacks the change.
-  bool is_removed = false;  ///< The change was recorded, but is no longer in the history.
+  bool is_removed = false;   ///< The change was recorded, but is no longer in the history.
+  bool has_expired = false;  ///< It was removed because of max-size or max-age.
   /// The change gave another domain the name that the transaction wrote.
   bool is_duplicate_name = false;
 

@@ -37,7 +37,7 @@ std::string missing_json_line(const reader::MissingRange& range) {
       {"is_gap", range.is_gap},
       {"causes", causes},
       {"reason", range.reason()}};
-  return json_line("missing", json);
+  return json_line(range.has_expired() ? "expired" : "missing", json);
 }
 
 void note_missing(Context& context, std::span<const reader::MissingRange> ranges) {

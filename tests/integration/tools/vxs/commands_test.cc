@@ -197,6 +197,7 @@ TEST_F(ConflictsTest, SupportsFiltersAndJson) {
                                                           {"time", "2023-11-14T22:14:40Z"},
                                                           {"request", "DIRECTORY"},
                                                           {"path", "/tool"},
+                                                          {"is_removed", false},
                                                           {"has_expired", false}}));
 }
 

@@ -190,6 +190,8 @@ class OutputTest(unittest.TestCase):
         (repository / "shallow").write_text(vxs("show", "HEAD~20")[0]["commit"] + "\n")
         for query in (["log"], ["blame", "/local"], ["vms"]):
             self.assertEqual(vxs(*query)[-1]["schema"], "missing/v1")
+        (repository / "vxenstored/missing").write_text("max-size 1 1000000 0 0 0\n")
+        self.assertEqual(vxs("log")[-1]["schema"], "expired/v1")
         vxs("status", "--history")
         self.assertEqual(vxs("fsck")[-1]["problem_count"], 0)
         (repository / "vxenstored/pending-watches").write_text("corrupt")

@@ -215,9 +215,9 @@ TEST_F(VxsSquashedTest, Bug_UnknownConflictCauseIsNotReportedAsDom0) {
   EXPECT_EQ(vxs({"log", "--failed", "--by", "0"}).out, "") << "an unknown domain is not dom0";
   const auto entries = parse_json_lines(vxs({"--json", "log", "--failed", "--by", "9"}).out);
   ASSERT_EQ(entries.size(), 2U);
-  const json expected{{"seq", nullptr},      {"domid", nullptr},  {"client", nullptr},
-                      {"time", nullptr},     {"request", "READ"}, {"path", "/b"},
-                      {"has_expired", false}};
+  const json expected{{"seq", nullptr},      {"domid", nullptr},    {"client", nullptr},
+                      {"time", nullptr},     {"request", "READ"},   {"path", "/b"},
+                      {"is_removed", false}, {"has_expired", false}};
   EXPECT_TRUE(entries[0]["conflicts_with"] == expected || entries[1]["conflicts_with"] == expected)
       << text;
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);

@@ -47,7 +47,8 @@ export function Expired({ ranges }) {
     if (message) return `Note: ${message}`;
     const period = start ? `from ${format(start)} to ${format(end)}` : `older than ${format(end)}`;
     if (isGap) return `Changes ${period} may be missing (${reason}).`;
-    return `History ${period} is missing (${reason}).`;
+    const loss = range.schema.startsWith('expired/') ? 'has expired' : 'is missing';
+    return `History ${period} ${loss} (${reason}).`;
   };
   return ranges.map((range) => html`<p class="note expired">${describe(range)}</p>`);
 }
