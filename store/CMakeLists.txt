@@ -118,11 +118,11 @@ vxs_library(vxs_history
     history/format/expiry.cc
     history/format/git_path.cc
     history/format/history_source.cc
-    history/format/last_gap.cc
     history/format/layout_version.cc
     history/format/message_builder.cc
     history/format/message_parts.cc
     history/format/meta_file.cc
+    history/format/missing_periods.cc
     history/format/newest_seq.cc
     history/format/pin_names.cc
     history/format/placeholders.cc
@@ -156,6 +156,7 @@ vxs_library(vxs_history
     history/reader/revision.cc
     history/reader/revision_lookup.cc
     history/reader/secret_scan.cc
+    history/reader/timeline.cc
     history/reader/tree_diff.cc
     history/reader/tree_view.cc
     history/reader/vm.cc

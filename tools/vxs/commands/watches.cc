@@ -10,6 +10,7 @@
 #include "daemon/client/query/queries.hh"
 #include "store/base/result.hh"
 #include "store/history/reader/revision_lookup.hh"
+#include "store/history/reader/timeline.hh"
 #include "store/history/reader/vm.hh"
 #include "store/history/reader/watches.hh"
 #include "store/xen/paths.hh"
@@ -18,8 +19,8 @@
 #include "tools/vxs/commits/matching_watches.hh"
 #include "tools/vxs/commits/watch_matcher.hh"
 #include "tools/vxs/context/exit_code.hh"
-#include "tools/vxs/context/expired.hh"
 #include "tools/vxs/context/live_store.hh"
+#include "tools/vxs/context/missing.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 #include "tools/vxs/selection/author_filter.hh"
@@ -242,7 +243,12 @@ Result<bool> add_watches_at(RecordedWatchList& list, const reader::Repository& r
   reader::WatchPoint point{commit.message.newest_seq()};
   if (revision.kind == reader::Revision::Kind::kHead) point = {};
   if (revision.kind == reader::Revision::Kind::kSeq) point.seq = revision.seq;
-  if (revision.kind == reader::Revision::Kind::kTime) point.time_us = revision.to_us;
+  if (revision.kind == reader::Revision::Kind::kTime) {
+    const auto position =
+        VXS_TRY(reader::locate_time(repository, revision.from_us, revision.to_us));
+    point.time_us = revision.to_us;
+    if (position.next) point.max_seq = position.next->seq;
+  }
   const auto head = VXS_TRY(repository.main_head());
   const auto events = VXS_TRY(reader::read_watches_at(repository, head, point));
   if (!events) return false;
@@ -272,7 +278,7 @@ Result<void> list_recorded_watches(Context& context, const WatchesOptions& optio
                                  has_revision ? "at this revision" : "in this history"));
   }
   list.print(context, all);
-  if (!list.empty()) return all ? note_expired(context, repository, {}) : Result<void>{};
+  if (!list.empty()) return all ? note_missing(context, repository, {}) : Result<void>{};
   std::string message = "no matching watches";
   if (!options.path.empty()) {
     const std::string hint = vm_path_hint(repository, options.path);

@@ -29,8 +29,9 @@ Result<Collision> look_up_collision(Collision collision, const reader::HistoryCo
     if (!record && record.error().kind != Error::Kind::kNotFound) {
       return tl::make_unexpected(record.error());
     }
-    const auto range = VXS_TRY(reader::find_expired_record(labels.repository(), *collision.seq));
-    collision.has_expired = range.has_value();
+    const auto range = VXS_TRY(reader::find_removed_record(labels.repository(), *collision.seq));
+    collision.is_removed = range.has_value();
+    collision.has_expired = range && range->has_expired();
   }
   if (collision.domid) collision.client = labels.label(transaction, *collision.domid);
   collision.author = collision.client;
@@ -41,7 +42,7 @@ Result<Collision> look_up_collision(Collision collision, const reader::HistoryCo
 
 std::string Collision::describe() const {
   if (!seq) return "an unknown change" + (client.empty() ? "" : " by " + client);
-  const char* const absence = has_expired ? " (expired)" : " (not recorded)";
+  const char* const absence = is_removed ? " (missing)" : " (not recorded)";
   return fmt::format("#{}{} by {}", *seq, record ? "" : absence,
                      client.empty() ? "an unknown domain" : client);
 }
@@ -52,6 +53,7 @@ Json Collision::json() const {
           {"client", or_null(client)},
           {"time", record ? commit_time_json(*record) : Json()},
           {"path", path},
+          {"is_removed", is_removed},
           {"has_expired", has_expired}};
 }
 

@@ -162,8 +162,8 @@ class InstanceScanner {
         }));
     for (const DomId domid : matching) other_names_.erase(domid);
     // A name that was set before a boundary is not in the index.
-    const auto expired = VXS_TRY(reader::find_expired(repository_, newest.id));
-    for (const reader::ExpiredRange& range : expired) {
+    const auto expired = VXS_TRY(reader::find_removed(repository_, newest.id));
+    for (const reader::MissingRange& range : expired) {
       const auto boundary = VXS_TRY(reader::read_commit_head(repository_, range.boundary));
       const auto existing = VXS_TRY(list_domain_paths(
           {repository_, boundary.tree}, [&](DomId domid) { return other_names_.contains(domid); }));
@@ -210,8 +210,7 @@ class InstanceScanner {
   Result<void> scan_part(const store::IndexPart& part, std::size_t first,
                          const reader::CommitIdLookup& id_of) {
     const bool leaves_range =
-        is_in_range_ && (part.oldest_seq() <= query_.after_seq ||
-                         (query_.since_us && part.earliest_us() < *query_.since_us));
+        is_in_range_ && query_.after_seq != 0 && part.oldest_seq() <= query_.after_seq;
     const auto stamps = leaves_range ? part.stamps() : std::vector<store::IndexPart::Stamp>();
     const auto found = part.find([this](const CommitKey& key) { return is_relevant(key); },
                                  [this](const CommitKey& key) { return prune(key); });
@@ -222,17 +221,12 @@ class InstanceScanner {
       for (; match != found.matches.end() && match->commit == commit; ++match)
         keys.push_back(found.key(*match));
       if (commit < first) continue;
-      if (leaves_range && is_before_range(stamps[commit])) is_in_range_ = false;
+      if (leaves_range && stamps[commit].seq <= query_.after_seq) is_in_range_ = false;
       VXS_TRY(scan_commit({age_ + commit, id_of(commit)}, keys));
     }
     age_ += part.size();
     if (age_ > query_.max_commits) is_stopped_ = true;
     return {};
-  }
-
-  [[nodiscard]] bool is_before_range(const store::IndexPart::Stamp& stamp) const {
-    return (query_.after_seq != 0 && stamp.seq <= query_.after_seq) ||
-           stamp.time_us < query_.since_us.value_or(stamp.time_us);
   }
 
   Result<void> scan_commit(const CommitRef& commit, std::span<const CommitKey> keys) {
@@ -302,9 +296,10 @@ class InstanceScanner {
       for (const auto& [domid, seq] : after) pending(domid);
       return scan_start_of_excerpt(commit, parsed);
     }
+    const bool are_all_new = VXS_TRY(reader::ends_all_domains(repository_, parsed));
     for (auto path = after.rbegin(); path != after.rend(); ++path) {
       const auto old = before.find(path->first);
-      if (old != before.end() && old->second == path->second) continue;
+      if (!are_all_new && old != before.end() && old->second == path->second) continue;
       pending(path->first).is_vm = true;
       VXS_TRY(emit(path->first, parsed.message.newest_seq(), commit));
     }
