@@ -178,6 +178,12 @@ void HistoryProcess::start() {
   follow.set_max_age_seconds(config.history_max_age.count());
   follow.set_restored_seq(start_info_.restored_seq);
   follow.set_resync_from(start_info_.resync_from);
+  // A lower max-size can end a suspension before the new process has noticed it.
+  if (status_.state == State::kSuspended && start_info_.gap_cause_until <= durable_seq() &&
+      durable_seq() != 0) {
+    start_info_.gap_cause = store::LossCause::kLowDiskSpace;
+    start_info_.gap_cause_until = durable_seq() + 1;
+  }
   follow.set_is_clean_restore(start_info_.is_clean_restore);
   follow.set_gap_cause(std::string(store::loss_info(start_info_.gap_cause).name));
   follow.set_gap_cause_until(start_info_.gap_cause_until);

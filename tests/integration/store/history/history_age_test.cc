@@ -156,7 +156,7 @@ class QuietHostTest : public HistoryAgeTest {
   }
   [[nodiscard]] bool is_complete() const { return epochs().front().number == 1; }
   [[nodiscard]] std::string file_times() const {
-    return shell("find " + repository + " -type f -printf '%p %i %T@\\n'").out;
+    return shell("find " + repository + " -type f -printf '%p %i %T@\\n'").text;
   }
 };
 
