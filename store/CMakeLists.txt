@@ -108,19 +108,21 @@ vxs_library(vxs_history
     history/git/repository_files.cc
     history/git/tree_copy.cc
     history/git/tree_object.cc
+    history/format/age_clock.cc
     history/format/change_description.cc
     history/format/commit_message.cc
     history/format/credential_names.cc
     history/format/damage_report.cc
     history/format/domain_file.cc
     history/format/epochs.cc
+    history/format/expiry.cc
     history/format/git_path.cc
     history/format/history_source.cc
-    history/format/last_gap.cc
     history/format/layout_version.cc
     history/format/message_builder.cc
     history/format/message_parts.cc
     history/format/meta_file.cc
+    history/format/missing_periods.cc
     history/format/newest_seq.cc
     history/format/pin_names.cc
     history/format/placeholders.cc
@@ -154,6 +156,7 @@ vxs_library(vxs_history
     history/reader/revision.cc
     history/reader/revision_lookup.cc
     history/reader/secret_scan.cc
+    history/reader/timeline.cc
     history/reader/tree_diff.cc
     history/reader/tree_view.cc
     history/reader/vm.cc

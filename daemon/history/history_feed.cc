@@ -17,9 +17,9 @@ constexpr Seq kBatchRecords = 1024;
 constexpr std::uint64_t kBatchBytes = 256U << 10;
 
 std::function<history::Snapshot()> snapshot_source(Server& server,
-                                                   std::optional<history::Snapshot> imported) {
-  return [&server, imported = std::move(imported)]() mutable -> history::Snapshot {
-    if (imported) return *std::exchange(imported, std::nullopt);
+                                                   std::optional<history::Snapshot> initial) {
+  return [&server, initial = std::move(initial)]() mutable -> history::Snapshot {
+    if (initial) return *std::exchange(initial, std::nullopt);
     const auto durable = server.log().durable_version();
     return {durable.tree, durable.record_seq, server.clock().wall_us(), server.domains().state()};
   };
@@ -28,8 +28,8 @@ std::function<history::Snapshot()> snapshot_source(Server& server,
 }  // namespace
 
 HistoryFeed::HistoryFeed(Dependencies deps, std::optional<history::HistoryStartInfo> start,
-                         std::optional<history::Snapshot> imported)
-    : config_(deps.config), server_(deps.server), journal_(deps.journal) {
+                         std::optional<history::Snapshot> initial)
+    : config_(deps.config), server_(deps.server), journal_(deps.journal), overflow_(deps.overflow) {
   if (!start) {
     journal_.history_done(~Seq{0});  // old segments are not needed for the history
     return;
@@ -47,7 +47,7 @@ HistoryFeed::HistoryFeed(Dependencies deps, std::optional<history::HistoryStartI
           .loop = deps.loop,
           .journal = journal_,
           .tree = server_.head().tree(),
-          .take_snapshot = snapshot_source(server_, std::move(imported)),
+          .take_snapshot = snapshot_source(server_, std::move(initial)),
           .on_durable = on_durable},
       *start);
 }
@@ -76,6 +76,13 @@ void HistoryFeed::stop(std::chrono::milliseconds timeout, const std::function<vo
   if (process_) process_->stop(timeout, pump);
 }
 
+store::LossCause HistoryFeed::gap_cause() const {
+  using enum store::LossCause;
+  if (!process_) return config_.history_enabled ? kUnknown : kDisabled;
+  return process_->status().state == history::HistoryProcess::State::kSuspended ? kLowDiskSpace
+                                                                                : kUnknown;
+}
+
 ControlResult HistoryFeed::handle_command(ControlArgs args) {
   if (args.empty()) return tl::unexpected(protocol::ErrorCode::kInval);
   if (!process_) return "error " + encode_error({.message = "history is disabled in this daemon"});
@@ -95,9 +102,7 @@ void HistoryFeed::relieve_backlog() {
 }
 
 void HistoryFeed::release_checkpointed_records(Seq seq) {
-  if (!process_ || process_->status().state == history::HistoryProcess::State::kSuspended) {
-    return journal_.history_done(seq);
-  }
+  if (!process_) return journal_.history_done(seq);
   // A lagging history must never make writes fail, so records that it has not consumed in time are
   // discarded and become a single gap commit. The threshold for discarding is higher while the
   // history is making progress, because guests are then throttled to wait for it and only other
@@ -105,7 +110,10 @@ void HistoryFeed::release_checkpointed_records(Seq seq) {
   const std::uint64_t max_bytes = config_.journal_max_bytes;
   const bool low_on_space =
       journal_.bytes() > (process_->is_progressing() ? max_bytes / 8 * 7 : max_bytes / 2);
-  if (low_on_space && process_->durable_seq() < seq) {
+  if (process_->status().state == history::HistoryProcess::State::kSuspended) {
+    // The journal may be on the same full disk.
+    if (low_on_space || journal_.failing() || overflow_.bytes() != 0) journal_.history_done(seq);
+  } else if (low_on_space && process_->durable_seq() < seq) {
     spdlog::error(
         "history is lagging (at #{} of #{}) and the journal is close to journal-max-size: "
         "discarding records up to #{}; the history will show a gap commit",

@@ -20,12 +20,14 @@
 #include "store/base/numbers.hh"
 #include "store/base/version.hh"
 #include "store/history/format/domain_file.hh"
+#include "store/history/format/missing_periods.hh"
 #include "store/state/seq_jump.hh"
 
 namespace vxs::daemon::history {
 namespace {
 
 using namespace std::chrono_literals;
+using store::LossCause;
 
 constexpr auto kInfo = pb::Log::LEVEL_INFO;
 constexpr auto kError = pb::Log::LEVEL_ERROR;
@@ -33,7 +35,11 @@ constexpr std::chrono::milliseconds kBusyPause = 20ms;
 constexpr std::chrono::milliseconds kRetryPause = 2s;
 constexpr std::chrono::milliseconds kAggregateCheckInterval = 10s;
 /// Opening a writer verifies packs, which is too expensive to repeat after every kRetryPause.
-constexpr std::chrono::milliseconds kSuspendedExpiryInterval = 60s;
+constexpr std::chrono::milliseconds kSuspendedRetryPause = 60s;
+/// Enough for the list of epochs and, on most hosts, a copy of the tree.
+constexpr std::uint64_t kSpareFileBytes = 1U << 20U;
+/// Two full packs, so that the history makes progress when it resumes.
+constexpr std::uint64_t kResumeMarginBytes = 4U << 20U;
 /// Further repairs without a successful write count as a failure.
 constexpr unsigned kMaxImmediateRepairs = 3;
 constexpr int kRecordsPerBatch = 512;
@@ -130,11 +136,11 @@ Follower::Follower(DaemonLink& daemon, const pb::Task& task, Descriptor state_di
       resync_from_(task.follow().resync_from()) {
   options_.stopping = &stopping_;
   options_.expiry_env = env_.get();
-  options_.spare_bytes = [this] { return spare_bytes(); };
   progress_.set_user(confinement::User::current().name);
   keep_free_env_.reserve(
       [this] { return shares_file_system_with_journal_ ? daemon_.state().journal_reserve() : 0; });
-  if (task.follow().skip_pending()) skip_reason_ = "the history process crashed on these records";
+  if (task.follow().skip_pending()) skip_reason_ = LossCause::kCrash;
+  options_.log_removal = [this](const std::string& message) { daemon_.log(kInfo, message); };
 }
 
 void Follower::run() {
@@ -143,6 +149,10 @@ void Follower::run() {
   while (!run_writer() && !is_directory_replaced()) {
     aggregate_snapshot_.reset();
     if (std::exchange(reopen_immediately_, false)) continue;
+    if (awaits_space_) {
+      if (!wait_for_space()) return;
+      continue;
+    }
     sent_progress_.clear();  // Always report, so that the daemon does not assume a hang.
     send_progress();
     if (!sleep(kRetryPause)) return;
@@ -160,11 +170,13 @@ Result<void> Follower::acquire_directory() {
   const pb::Follow& follow = task_.follow();
   const DiskSpace space = env_->space(options_.repository);
   progress_.set_file_system_bytes(space.total);
+  const std::uint64_t disk_size = store::file_system_size(*env_, options_.repository);
   options_.max_size = config::history_max_bytes(
       {.percent = follow.max_size_percent(), .mib = follow.max_size_mib()}, follow.in_memory(),
-      space);
-  options_.guest_burst_bytes =
-      config::guest_quota_bytes(follow.guest_burst_bytes(), options_.max_size);
+      {.total = disk_size});
+  options_.guest_burst_bytes = config::guest_quota_bytes(
+      follow.guest_burst_bytes(),
+      disk_size == 0 ? options_.max_size : std::min(options_.max_size, disk_size));
   options_.guest_bytes_per_day = options_.guest_burst_bytes;
   shares_file_system_with_journal_ =
       on_same_file_system(options_.repository, follow.journal_directory());
@@ -221,18 +233,24 @@ bool Follower::has_command() const {
   return daemon_.state().command().id() > progress_.command_id();
 }
 
-bool Follower::execute_command(store::HistoryWriter& writer) {
+Result<bool> Follower::execute_command(store::HistoryWriter& writer) {
   if (!has_command() || writer.needs_snapshot()) return false;
   update_redaction_rules(writer);
   const pb::Command& command = daemon_.state().command();
   const auto result = execute(writer, {command.args().begin(), command.args().end()});
   // The writer must be reopened. The command stays pending and is retried with the new writer.
   if (!result && result.error().code == store::HistoryWriter::kNeedsRepair) return false;
-  progress_.set_command_id(command.id());
-  result ? progress_.clear_command_error()
-         : progress_.set_command_error(encode_error(result.error()));
+  if (!result && result.error().code == ENOSPC && space_shortfall() != 0)
+    return tl::unexpected(result.error());
+  finish_command(result);
   report_progress(writer);
   return true;
+}
+
+void Follower::finish_command(const Result<void>& result) {
+  progress_.set_command_id(daemon_.state().command().id());
+  result ? progress_.clear_command_error()
+         : progress_.set_command_error(encode_error(result.error()));
 }
 
 void Follower::send_progress() {
@@ -282,15 +300,13 @@ bool Follower::fail(const Error& error) {
   }
   if (is_directory_replaced()) return false;
   if (error.code == ENOSPC) {
-    if (const std::uint64_t shortfall = space_shortfall(); shortfall != 0) {
-      handle_low_space(shortfall);
-      return false;
-    }
+    awaits_space_ = space_shortfall() != 0;
+    if (awaits_space_) return false;
     // There is enough space for a full tree. If the pack of pending changes has failed again and
     // still does not fit, replace those changes with a gap commit.
     const bool fits =
         keep_free_env_.last_rejected_bytes() <= keep_free_env_.space(options_.repository).free;
-    if (failing() && !fits) skip_reason_ = "not enough disk space for these changes";
+    if (failing() && !fits) skip_reason_ = LossCause::kLowDiskSpace;
   }
   if (!failing()) {
     progress_.set_state(pb::Progress::STATE_FAILING);
@@ -304,7 +320,8 @@ bool Follower::fail(const Error& error) {
 /// Ends the failing state. Called after a successful write or when nothing is left to write; merely
 /// opening the repository does not prove that it is writable.
 void Follower::clear_failure() {
-  repairs_ = space_failures_ = 0;
+  repairs_ = 0;
+  has_retried_for_space_ = false;
   if (failing()) {
     progress_.set_state(pb::Progress::STATE_WRITING);
     is_suspension_logged_ = false;
@@ -312,49 +329,72 @@ void Follower::clear_failure() {
   }
 }
 
-std::uint64_t Follower::resume_threshold(const DiskSpace& space) const {
+std::uint64_t Follower::space_shortfall() {
+  const DiskSpace space = env_->space(options_.repository);
   // A small node needs more space in Git than in memory: an object, a pack index entry, a tree
   // entry and a line in .meta.
   constexpr std::uint64_t kGitBytesPerHeapByte = 2;
   const std::uint64_t tree = daemon_.state().tree_bytes() * kGitBytesPerHeapByte;
-  // Require twice the keep-free amount, so that the history is not suspended again soon. Cap the
-  // extra margin so that the target stays reachable.
   const std::uint64_t reserved = keep_free_env_.min_free_bytes(space);
   const std::uint64_t usable = space.total - std::min(space.total, reserved);
-  return tree + reserved + std::min(keep_free_env_.limit().bytes(space), usable / 4);
-}
-
-std::uint64_t Follower::space_shortfall() {
-  const DiskSpace space = env_->space(options_.repository);
-  const std::uint64_t needed = resume_threshold(space);
+  const std::uint64_t needed =
+      tree + reserved +
+      std::min({kResumeMarginBytes, keep_free_env_.limit().bytes(space), usable / 4});
   return needed - std::min(needed, space.free);
 }
 
-std::int64_t Follower::spare_bytes() {
-  constexpr std::int64_t kUnlimited = std::int64_t{1} << 60;
+void Follower::create_spare_file() {
+  if (task_.follow().in_memory() || env_->exists(spare_file())) return;
   const DiskSpace space = env_->space(options_.repository);
-  if (space.total == 0 || space.free > kUnlimited) return kUnlimited;
-  const std::uint64_t reserved =
-      awaits_space_ ? resume_threshold(space) : keep_free_env_.min_free_bytes(space);
-  return static_cast<std::int64_t>(space.free) - static_cast<std::int64_t>(reserved);
+  const std::uint64_t bytes = std::min({kSpareFileBytes, space.total / 64, space.free});
+  // During a suspension, take back whatever is left of it before another program does.
+  if (bytes == 0 || (!awaits_space_ && bytes == space.free)) return;
+  const auto file = env_->create_file(spare_file());
+  if (file && !(*file)->preallocate(bytes)) (void)env_->remove_file(spare_file());
 }
 
-// A suspension lets the journal discard records, so it is the last resort. Each new writer drops
-// epochs: the first until keep-free is met, and the second until resume_threshold() is.
-void Follower::handle_low_space(std::uint64_t shortfall) {
-  ++space_failures_;
-  awaits_space_ = space_failures_ >= 2;
-  reopen_immediately_ = space_failures_ <= 2;
-  if (!reopen_immediately_) suspend(shortfall);
+Result<void> Follower::maintain_suspended(std::unique_ptr<store::HistoryWriter>& writer) {
+  if (!writer) {
+    store::HistoryOptions options = options_;
+    options.is_suspended = true;
+    writer = VXS_TRY(store::open_history_writer(*env_, options));
+  }
+  auto result = [&]() -> Result<void> {
+    VXS_TRY(writer->remove_superseded_packs());
+    VXS_TRY(execute_command(*writer));
+    return writer->enforce_limits();
+  }();
+  report_progress(*writer);
+  if (!result) writer.reset();
+  return result;
 }
 
-bool Follower::try_resume(store::HistoryWriter& writer) {
-  if (const std::uint64_t shortfall = space_shortfall(); shortfall != 0) {
+bool Follower::wait_for_space() {
+  std::unique_ptr<store::HistoryWriter> writer;
+  for (Clock::time_point retry_at; !is_directory_replaced();) {
+    if (directory_ && (has_command() || Clock::now() >= retry_at)) {
+      auto result = maintain_suspended(writer);
+      if (!result && result.error().code == ENOSPC && env_->remove_file(spare_file())) {
+        result = maintain_suspended(writer);
+        create_spare_file();
+      }
+      if (!result && result.error().code != store::HistoryWriter::kNeedsRepair) {
+        if (has_command()) finish_command(result);
+        retry_at = Clock::now() + kSuspendedRetryPause;
+      }
+    }
+    const std::uint64_t shortfall = space_shortfall();
+    if (writer && (shortfall == 0 || stopping_)) writer->save_clock();
+    // Removing temporary files and superseded packs may have been enough, but try that only once.
+    if (shortfall == 0 && (suspended() || !std::exchange(has_retried_for_space_, true))) break;
     suspend(shortfall);
-    if (execute_command(writer)) next_expiry_ = {};  // It may have removed a pin.
-    return false;
+    sent_progress_.clear();  // Always report, so that the daemon does not assume a hang.
+    send_progress();
+    if (stopping_) return false;
+    (void)sleep(kRetryPause);
   }
   awaits_space_ = false;
+  (void)env_->remove_file(spare_file());  // run_writer() restores its full size.
   if (!suspended()) return true;
   suspended_until_seq_ = daemon_.durable_seq();
   progress_.set_state(pb::Progress::STATE_FAILING);  // Cleared by the first successful write.
@@ -369,7 +409,8 @@ void Follower::suspend(std::uint64_t shortfall) {
   constexpr std::uint64_t kMib = 1U << 20;
   daemon_.log(kError,
               fmt::format("history suspended: low disk space on {} (see keep-free in [history]). "
-                          "Free {} to resume. Xenstore is unaffected; the history will have a gap",
+                          "Free {} to resume. Xenstore is unaffected, and no history is deleted; "
+                          "it will have a gap if the journal fills up first",
                           options_.repository, format_size((shortfall / kMib + 1) * kMib)));
 }
 
@@ -384,10 +425,11 @@ bool Follower::handle_gap(store::HistoryWriter& writer, const store::JournalTail
 }
 
 bool Follower::write_reset_commit(store::HistoryWriter& writer, Seq from, Seq reset_seq) {
+  const LossCause cause = find_gap_cause(writer, from, reset_seq - 1);
   std::optional<Result<void>> result;
   const auto on_record = [&](const store::Record& record) {
     if (const auto* start = std::get_if<store::StartRecord>(&record)) {
-      result = writer.add_reset(*start, from);
+      result = writer.add_reset(*start, from, cause);
     }
   };
   store::JournalTail tail(daemon_, perms_, reset_seq);
@@ -403,49 +445,94 @@ bool Follower::write_reset_commit(store::HistoryWriter& writer, Seq from, Seq re
   if (!*result) return fail(result->error());
   if (!publish(writer)) return false;
   daemon_.log(kInfo, fmt::format("history: recorded a reset to the empty tree at #{}", reset_seq));
+  if (from != reset_seq) {
+    daemon_.log(kInfo, fmt::format("history: changes after #{} may be missing ({})", from - 1,
+                                   loss_info(cause).reason));
+  }
   return true;
 }
 
-Follower::Gap Follower::explain_gap(Seq from, std::uint64_t missing) const {
-  if (from + store::kSeqJump / 2 <= task_.follow().restored_seq()) {
-    return {"journal and checkpoints were lost; state restored from the history", 0};
+LossCause Follower::find_gap_cause(const store::HistoryWriter& writer, Seq from, Seq to) const {
+  const pb::Follow& follow = task_.follow();
+  if (writer.needs_snapshot()) return LossCause::kDamage;
+  if (to == follow.imported_seq()) return LossCause::kImport;
+  if (skip_reason_) return *skip_reason_;
+  LossCause known = from <= follow.gap_cause_until() ? store::parse_loss_cause(follow.gap_cause())
+                                                     : LossCause::kUnknown;
+  if (known == LossCause::kUnknown && from == resync_from_) known = LossCause::kDisabled;
+  if (known == LossCause::kUnknown && writer.durable_seq() != 0 &&
+      store::seq_distance(from, to).has_jump)
+    return writer.ends_in_other_boot() ? LossCause::kUncleanShutdown : LossCause::kJournalLost;
+  // An expected cause must not hide a suspension that has extended the gap.
+  if (from <= suspended_until_seq_ && to > follow.gap_cause_until() &&
+      known != LossCause::kReplaced)
+    return LossCause::kLowDiskSpace;
+  return known == LossCause::kUnknown ? LossCause::kLag : known;
+}
+
+Follower::Gap Follower::explain_gap(const store::HistoryWriter& writer, Seq from, Seq to) const {
+  const Seq restored_seq = task_.follow().restored_seq();
+  const bool is_first_commit = writer.durable_seq() == 0;
+  if (is_first_commit) from = 1;
+  LossCause cause = find_gap_cause(writer, from, to);
+  const bool is_restore = !is_first_commit && cause != LossCause::kImport &&
+                          store::seq_distance(from, restored_seq).has_jump;
+  if (is_restore && cause == LossCause::kUncleanShutdown && task_.follow().is_clean_restore()) {
+    if (to == restored_seq)
+      return {fmt::format("{}; {}", store::kRebootReason, store::kRestoreReason)};
+    from = restored_seq + 1;
+    cause = find_gap_cause(writer, from, to);
   }
-  if (from == resync_from_) return {"history was disabled", task_.follow().missing_records()};
-  if (!skip_reason_.empty()) return {skip_reason_, missing};
-  if (from <= suspended_until_seq_) return {"low disk space", missing};
-  return {"records are no longer in the journal", missing};
+  Gap gap{.reason = std::string(loss_info(cause).reason), .from = from};
+  if (is_restore) gap.reason.append("; ").append(store::kRestoreReason);
+  // A history that begins with an import has no gap.
+  if (cause == LossCause::kImport && is_first_commit) gap.from = 0;
+  const store::SeqDistance missing = store::seq_distance(from - 1, to);
+  const bool is_same_numbering =
+      !missing.has_jump && from != resync_from_ && from > task_.follow().imported_seq();
+  if (is_same_numbering && cause != LossCause::kDamage && cause != LossCause::kOtherState)
+    gap.records = missing.records;
+  return gap;
+}
+
+Result<void> Follower::record_lost_repository(const store::HistoryWriter& writer) {
+  if (writer.durable_seq() != 0 || task_.follow().gap_cause_until() != 0 ||
+      store::parse_loss_cause(task_.follow().gap_cause()) != LossCause::kReplaced)
+    return {};
+  store::RepositoryFiles files(*env_, options_.repository, options_.sync);
+  const store::MissingPeriod period{
+      .cause = LossCause::kReplaced, .end_us = wall_us(), .recorded_us = wall_us()};
+  return store::record_missing_periods(files, {&period, 1});
 }
 
 bool Follower::write_gap_commit(store::HistoryWriter& writer, Seq from) {
-  auto received = daemon_.get_snapshot(tree_stats_, perms_);
-  if (!received) return fail(received.error());
-  std::optional<Snapshot> snapshot = *std::move(received);
+  // The daemon sends the restored state only once.
+  std::optional<Snapshot> snapshot = std::exchange(aggregate_snapshot_, std::nullopt);
+  if (!snapshot || snapshot->seq != task_.follow().restored_seq()) {
+    snapshot.reset();
+    auto received = daemon_.get_snapshot(tree_stats_, perms_);
+    if (!received) return fail(received.error());
+    snapshot = *std::move(received);
+  }
   const Seq seq = snapshot->seq;
   const bool is_repair = writer.needs_snapshot();
   // The snapshot precedes the first record to be skipped, so no gap commit is needed.
-  if (!is_repair && !skip_reason_.empty() && seq < from) return true;
+  if (!is_repair && skip_reason_ && seq < from) return true;
   update_redaction_rules(writer);
-  const bool is_first_commit = writer.durable_seq() == 0;
-  const Seq gap_from = is_first_commit ? 1 : from;
-  const std::uint64_t missing = seq >= gap_from ? (seq - gap_from + 1) % store::kSeqJump : 0;
   const bool is_import = !is_repair && seq == task_.follow().imported_seq();
-  const Gap gap = is_import   ? Gap{"state imported from another Xenstore daemon", 0}
-                  : is_repair ? Gap{"the repository was damaged", 0}
-                              : explain_gap(from, missing);
-  // A history that begins with an import has no gap.
-  const bool has_gap = !is_import || !is_first_commit;
+  const Gap gap = explain_gap(writer, from, seq);
   const auto added =
-      writer.add_snapshot(snapshot->tree, seq, snapshot->time_us, has_gap ? gap_from : 0, seq,
-                          gap.records, gap.reason, domain_instances(snapshot->system),
+      writer.add_snapshot(snapshot->tree, seq, snapshot->time_us, gap.from, seq, gap.records,
+                          gap.reason, domain_instances(snapshot->system),
                           {.state = &snapshot->system, .keeps_connections = !is_import});
   if (!added) return fail(added.error());
   snapshot.reset();  // Publishing needs memory too.
   if (!publish(writer)) return false;
-  daemon_.log(kInfo, is_import || is_repair
+  daemon_.log(kInfo, is_import || is_repair || gap.from == 0
                          ? fmt::format("history: recorded the {} state at #{}",
                                        is_import ? "imported" : "current", seq)
                          : fmt::format("history: recorded #{}..#{} as a single gap commit ({})",
-                                       gap_from, seq, gap.reason));
+                                       gap.from, seq, gap.reason));
   resync_from_ = 0;
   report_progress(writer);
   return true;
@@ -481,22 +568,23 @@ bool Follower::run_writer() {
   }
   if (is_directory_replaced()) return true;
   options_.redact.assign(daemon_.state().redact().begin(), daemon_.state().redact().end());
-  if (suspended() && Clock::now() < next_expiry_ && !has_command() && space_shortfall() != 0)
-    return false;
-  if (awaits_space_) next_expiry_ = Clock::now() + kSuspendedExpiryInterval;
   auto writer = store::open_history_writer(keep_free_env_, options_);
   if (!writer) return fail(writer.error());
+  if (const auto recorded = record_lost_repository(**writer); !recorded)
+    return fail(recorded.error());
   if (const pb::Update& state = daemon_.state();
       state.has_last_seq() && (*writer)->durable_seq() > state.last_seq()) {
     // If the journal overtakes the repository, its records still do not apply to that tree.
-    skip_reason_ = "the repository held the history of another state";
+    skip_reason_ = LossCause::kOtherState;
     return fail(Error{
         .message = fmt::format("{} ends at #{}, but the store is at #{}; move the repository aside",
                                options_.repository, (*writer)->durable_seq(), state.last_seq())});
   }
   report_progress(**writer);
-  if (awaits_space_ && !try_resume(**writer)) return false;
+  (void)store::save_file_system_size(*env_, options_.repository);
+  create_spare_file();
   const bool is_finished = follow(**writer);
+  if (is_finished && stopping_) (*writer)->save_clock();
   log_warnings(**writer);
   return is_finished;
 }
@@ -569,8 +657,10 @@ bool Follower::follow(store::HistoryWriter& writer) {
     if (daemon_.take_publish_request()) scheduler.request_publish();
     if (!recover_lost_aggregate(writer, *tail, scheduler)) return false;
     writer.set_lag(scheduler.lag().count());
-    if (execute_command(writer)) scheduler.request_publish();
-    const auto batch_result = !skip_reason_.empty() || writer.needs_snapshot()
+    const auto executed = execute_command(writer);
+    if (!executed) return fail(executed.error());
+    if (*executed) scheduler.request_publish();
+    const auto batch_result = skip_reason_ || writer.needs_snapshot()
                                   ? BatchResult::kGap
                                   : read_records(writer, *tail, scheduler);
     if (!batch_result) return fail(batch_result.error());

@@ -21,6 +21,7 @@ using client::RingState;
 
 constexpr double kMaxReplicationLagSeconds = 60;
 constexpr double kMaxHistoryLagSeconds = 60;
+constexpr double kDiskWarningDays = 90;
 
 std::string format_time_to_second(std::int64_t time_us) {
   return reader::format_local_time(time_us / 1'000'000 * 1'000'000);
@@ -353,7 +354,9 @@ class ProblemFinder {
     const double lag_seconds = daemon.history_lag_seconds.value_or(0);
     const std::string backlog =
         fmt::format("{} ({:.0f} s) behind the store",
-                    plural(daemon.history_lag_records.value_or(0), "change"), lag_seconds);
+                    daemon.history_lag_records ? plural(*daemon.history_lag_records, "change")
+                                               : "an unknown number of changes",
+                    lag_seconds);
     if (state == HistoryState::kOk && lag_seconds > kMaxHistoryLagSeconds) {
       add("history-lagging", fmt::format("The history is {}.", backlog),
           "Xenstore is unaffected, but the history will have a gap if the journal fills up. Check "
@@ -387,10 +390,13 @@ class ProblemFinder {
       add("history-disk-low",
           fmt::format("Low disk space for the history: {} free in {}.", format_size(space.free),
                       directory),
-          fmt::format("At {} (keep-free), the oldest changes are deleted or the history is "
-                      "suspended. Free some disk space.",
+          fmt::format("At {} (keep-free), the history is suspended. Free some disk space.",
                       format_size(min_free)));
+    } else if (state == HistoryState::kOk && health_.history_reach) {
+      check_history_fits(*health_.history_reach);
     }
+    if (state != HistoryState::kOff && health_.history_reach)
+      check_age_expiry(*health_.history_reach);
     const auto& over_quota = daemon.history_over_quota_domains;
     if (over_quota && !over_quota->domids.empty()) {
       add("history-quota-exceeded",
@@ -398,6 +404,34 @@ class ProblemFinder {
           "Values written over the quota are omitted from the history. Run 'vxs top' to see the "
           "writes, or raise max-size and guest-burst in the [history] section of the "
           "configuration.");
+    }
+  }
+
+  void check_history_fits(const HistoryReach& reach) {
+    const std::string text = reach.describe_missing_space();
+    // A quiet host may never get near the default limit.
+    const bool is_near = reach.usage.bytes_per_day * kDiskWarningDays >
+                         static_cast<double>(reach.limits.spare_bytes.value_or(0));
+    if (text.empty() || !(is_near || health_.location.is_max_size_custom)) return;
+    add("history-disk-low", text + '.',
+        "The history will be suspended at keep-free. Free some disk space, or lower max-size in "
+        "the [history] section of the configuration.");
+  }
+
+  void check_age_expiry(const HistoryReach& reach) {
+    if (const std::string wait = reach.describe_clock_wait(); !wait.empty()) {
+      add("history-expiry-delayed", wait + '.',
+          "Check the system time. After the wait, it decides which changes are older than "
+          "max-age.");
+      return;
+    }
+    // An epoch of the normal length is no problem, even if max-age was set after its end.
+    const reader::EpochUsage* older = reader::find_older_data(reach.usage, reach.limits);
+    if (older != nullptr && older->last_change_us() - older->first_change_us() >
+                                store::ExpiryRules::kMaxEpochSpanUs + store::AgeClock::kDayUs) {
+      add("history-expiry-delayed", reach.describe_older_data() + '.',
+          "An epoch from version 0.3.0 or from a clone can have any length, and expires with its "
+          "newest change.");
     }
   }
 
@@ -414,14 +448,18 @@ class ProblemFinder {
 
   void check_history_gap() {
     const auto& gap = health_.history_gap;
-    // The file may belong to a copy, so the time can have any value.
-    if (!gap || !is_recent(gap->time_us)) return;
-    const std::int64_t time_us = std::min(gap->time_us, health_.time_us);
+    // The problem must also end if the clock was far ahead at the time.
+    if (!gap || !is_recent(gap->recorded_us) ||
+        gap->recorded_us > health_.time_us + kRecentWindowUs)
+      return;
+    const std::int64_t time_us = std::min(gap->recorded_us, health_.time_us);
     add("history-gap",
-        fmt::format("The history continued at {} after a gap (#{}..#{}): {}.",
-                    format_time_to_second(time_us), gap->first, gap->last, gap->reason),
-        "Xenstore is unaffected. The history lacks the individual changes in that range, so 'vxs "
-        "log', 'blame' and 'why' cannot show them.",
+        fmt::format("The history continued at {} after a gap{}: {}.",
+                    format_time_to_second(time_us),
+                    gap->last == 0 ? "" : fmt::format(" (#{}..#{})", gap->first, gap->last),
+                    loss_info(gap->cause).reason),
+        "Xenstore is unaffected, but 'vxs log', 'blame' and 'why' cannot show any changes in that "
+        "period. 'vxs status --history' lists it. This problem ends after an hour.",
         time_us);
   }
 

@@ -1,0 +1,32 @@
+// Reports that missing history limits the answer to a query.
+#pragma once
+
+#include <span>
+#include <string>
+
+#include "store/base/result.hh"
+#include "store/history/reader/boundary.hh"
+#include "tools/vxs/context/context.hh"
+
+namespace vxs::tools {
+
+/// Returns the JSON object for `range`, as one line.
+[[nodiscard]] std::string missing_json_line(const reader::MissingRange& range);
+
+/// Prints notes on stderr or, with --json, one object per range. Call it after the results.
+void note_missing(Context& context, std::span<const reader::MissingRange> ranges);
+
+/// Does the same for each missing range of `main` within the bounds of `query`. Errors: kIo.
+[[nodiscard]] Result<void> note_missing(Context& context, const reader::Repository& repository,
+                                        const reader::ChainQuery& query);
+
+/// Appends the same notes to an error message.
+void append_missing(std::string& message, std::span<const reader::MissingRange> ranges);
+
+/// Returns the kNotFound error for an empty result: `message`, followed by the missing ranges of
+/// `main` within the bounds of `query`. Returns kIo instead if they cannot be determined.
+[[nodiscard]] tl::unexpected<Error> no_results(const reader::Repository& repository,
+                                               const reader::ChainQuery& query,
+                                               std::string message);
+
+}  // namespace vxs::tools
