@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <cstdlib>
-#include <ctime>
 #include <ranges>
 #include <set>
 #include <utility>
@@ -290,7 +290,8 @@ class Timeline {
     if (found.empty()) return others;
     const Position best = found.front();
     const Position after = newer(best);
-    const std::int64_t now_us = std::time(nullptr) * kSecondUs;
+    const std::int64_t now_us =
+        std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
     const bool is_future = is_set_back(to_us, now_us);
     found.insert(found.end(), others.begin(), others.end());
     // The head matches every later time, which is weaker evidence than a timestamp.

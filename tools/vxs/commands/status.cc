@@ -16,6 +16,7 @@
 #include "store/base/result.hh"
 #include "store/base/version.hh"
 #include "store/history/reader/revision_lookup.hh"
+#include "store/history/reader/timeline.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commands/status_history.hh"
 #include "tools/vxs/context/daemon_state.hh"
@@ -76,7 +77,8 @@ Result<HistoryFiles> inspect_history(const HealthSnapshot& health) {
     const Seq seq = commit.message.newest_seq();
     history.seq = seq;
     history.commit = commit.id.hex();
-    history.time_us = commit.time_us;
+    const auto newest = VXS_TRY(reader::read_commit_head(repository, *head));
+    history.time_us = reader::time_reached(repository, newest).value_or(commit.time_us);
   } else if (head.error().kind != Error::Kind::kNotFound) {
     return tl::make_unexpected(head.error());
   }

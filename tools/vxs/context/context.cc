@@ -39,6 +39,23 @@ void note_ambiguous_time(const Context& context, const reader::TimePosition& pos
   context.out.add_footer(json_line("ambiguous_time", json));
 }
 
+/// A guest's flood can cause the changes of other clients to be squashed too.
+Result<void> warn_if_time_is_squashed(const reader::Repository& repository, std::string_view text) {
+  const auto revision = VXS_TRY(reader::parse_revision(repository, text));
+  const auto position = VXS_TRY(reader::locate_time(repository, revision.from_us, revision.to_us));
+  if (!position.next || !position.next->is_squashed || position.candidates.size() != 1) return {};
+  const auto next = VXS_TRY(reader::read_commit(repository, position.next->id));
+  const auto& records = next.message.records;
+  if (next.message.domid().value_or(0) == 0 && !records.empty() &&
+      records.front().time_us <= revision.to_us) {
+    print_error(
+        fmt::format("note: this time is within #{} to #{}, which are squashed into one commit, so "
+                    "this is the tree before them",
+                    position.next->first_seq, position.next->seq));
+  }
+  return {};
+}
+
 /// Whether the repository is evidently not a history. An empty or unreadable one may be a history.
 bool is_foreign_repository(const reader::Repository& repository) {
   std::error_code ignored;
@@ -130,8 +147,8 @@ Result<reader::Repository> open_history_for_update(const Context& context) {
   auto repository = open_history(context);
   if (!repository) return repository;
   repository->set_ambiguity_handler([](const reader::TimePosition& position) -> Result<void> {
-    return with_hint(rejected("cannot select a revision: " + position.describe_ambiguity()),
-                     "give a sequence number instead of the time");
+    return rejected("cannot select a revision: " + position.describe_ambiguity(),
+                    "give a sequence number instead of the time");
   });
   return repository;
 }
@@ -145,6 +162,8 @@ Result<store::ObjectId> find_revision(const reader::Repository& repository,
 Result<void> warn_if_squashed(const CommonOptions& common, const reader::Repository& repository,
                               const store::ObjectId& commit, std::string_view text) {
   const auto revision = reader::parse_simple_revision(text);
+  if (revision && revision->kind == reader::Revision::Kind::kTime)
+    return warn_if_time_is_squashed(repository, text);
   if (!revision || revision->kind != reader::Revision::Kind::kSeq) return {};
   const auto head = VXS_TRY(reader::read_commit_head(repository, commit));
   if (head.is_squashed && revision->seq < head.seq) {

@@ -50,7 +50,7 @@ struct Context {
                                                     std::string_view revision);
 /// Prints a note on stderr if the revision `text`, which resolved to `commit`, is a sequence number
 /// inside a squashed commit. Such a record has no tree of its own, so the caller shows the tree of
-/// a later record.
+/// a later record. Likewise for a time, unless the commit holds only the changes of one guest.
 [[nodiscard]] Result<void> warn_if_squashed(const CommonOptions& common,
                                             const reader::Repository& repository,
                                             const store::ObjectId& commit, std::string_view text);

@@ -55,7 +55,7 @@ struct InstanceLocation {
 struct InstanceQuery {
   std::set<DomId> domids{};  ///< Default: all except dom0.
   std::string name{};        ///< If set, domids that only ever had other names are skipped.
-  // Instances that ended before these bounds are skipped.
+  /// Instances that ended up to this record are skipped.
   Seq after_seq = 0;
   /// Once this many instances have been found, those that ended before them are skipped too.
   std::optional<std::size_t> max_recent{};

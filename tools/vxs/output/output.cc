@@ -129,6 +129,7 @@ Output::Output(ColourMode mode, int fd) : fd_(fd), last_flush_(std::chrono::stea
 }
 
 Output::~Output() {
+  if (has_flushed_ || !buffer_.empty()) write(footer_);
   if (filter_ && !buffer_.empty() && !buffer_.ends_with('\n')) buffer_ += '\n';
   flush();
 }
@@ -219,6 +220,7 @@ void Output::flush() {
       error_ = errno;
     }
   }
+  has_flushed_ |= ready != 0;
   buffer_.erase(0, ready);
   last_flush_ = std::chrono::steady_clock::now();
 }

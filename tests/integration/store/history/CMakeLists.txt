@@ -28,6 +28,7 @@ vxs_test(history_integration_test
     reader_writer_test.cc
     redaction_test.cc
     subject_test.cc
+    timeline_test.cc
   LINK vxs_test_env vxs_test_history
   LABELS sanitize_long
   SANITIZERS_SKIP HistoryFaults.* HistoryFixture.* HistoryMemory* HistorySize*

@@ -256,7 +256,20 @@ TEST_F(HistoryWriterTest, HandlesPathWithThousandComponents) {
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
 }
 
-TEST_F(HistoryWriterTest, CommitterTimeNeverGoesBackwards) {
+TEST_F(HistoryWriterTest, CommitterTimeFollowsOnlyALargeCorrection) {
+  for (const std::int64_t time : {2'000'000'000, 1'800'000'000, 1'799'999'000, 1'800'000'100}) {
+    scenario.write("/a", std::to_string(time)).commit.time_us = time * 1'000'000;
+    flush();
+    reopen();
+  }
+  EXPECT_EQ(log("--format=%ct main"), "1800000100\n1800000000\n1800000000\n2000000000\n");
+  EXPECT_EQ(log("--since=@1800000050 --format=%at main"), "1800000100\n");
+  EXPECT_NE(git_ok(repository, "cat-file -p main").find("\nlatest 2000000000\n"),
+            std::string::npos);
+  EXPECT_EQ(repository_errors(repository), "");
+}
+
+TEST_F(HistoryWriterTest, CommitterTimeIgnoresAnUnsetClock) {
   scenario.write("/a", "1").commit.time_us = 2'000'000'000'000'000;
   scenario.write("/a", "2").commit.time_us = 1'000'000'000'000'000;
   scenario.write("/a", "3").commit.time_us = -5;

@@ -78,6 +78,10 @@ vxs_add_test(saved_history
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/saved_history_test.py
   RUNS vxenstored vxs)
 
+vxs_add_test(clock_error
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/clock_error_test.py
+  RUNS other_boot vxenstored vxs)
+
 vxs_add_test(source_choice
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/source_choice_test.py
   RUNS vxenstored vxs)

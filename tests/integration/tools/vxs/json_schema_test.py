@@ -193,6 +193,11 @@ class OutputTest(unittest.TestCase):
         self.assertEqual(vxs("fsck")[-1]["problem_count"], 0)
         (repository / "vxenstored/pending-watches").write_text("corrupt")
         self.assertEqual(vxs("watches", "--trust-index")[-1]["schema"], "watch_note/v1")
+        git = ["git", "--git-dir", repository, "-c", "user.name=a", "-c", "user.email=a@b"]
+        unset_clock = subprocess.check_output(
+            [*git, "commit-tree", "-p", "main", "-m", "x\n\nSeq: 9999999\nTime: 1970-01-02T00:00:00.000000Z", "main:"])
+        subprocess.run([*git, "update-ref", "refs/heads/main", unset_clock.strip()], check=True)
+        self.assertEqual(vxs("ls", "/local", "--at", "2099-01-01")[-1]["schema"], "ambiguous_time/v1")
         # fsck reports a repository without refs as damaged.
         subprocess.run(["git", "--git-dir", repository, "update-ref", "-d", "refs/heads/main"], check=True)
         self.assertNotEqual(vxs("fsck")[-1]["problem_count"], 0)

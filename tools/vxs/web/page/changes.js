@@ -243,14 +243,23 @@ export function NodeChanges({ changes: all, linkTo }) {
   `;
 }
 
+/// Returns {change, expired} for the newest change up to `fields.until`, if `isEnabled`. The log
+/// lists the older records of an aggregate commit first, so the search continues past them.
+export function useNewestChange(isEnabled, fields, options) {
+  const { rows, expired } = useQuery(isEnabled ? 'log' : null, { ...fields, limit: 1 }, options);
+  const more = useQuery(rows[0]?.aggregated ? 'log' : null, { ...fields, limit: 500 }, options);
+  const change = more.rows.reduce((newest, row) => (row.seq > newest.seq ? row : newest), rows[0]);
+  return { change, expired };
+}
+
 /// Links to the changes before and after `seq`. `urlFor(seq)` returns the URL for one of them. Set
 /// `isNewest` if there can be no later change, and `graph` to include failed attempts.
 export function Steppers({ seq, urlFor, isNewest = false, graph = false }) {
-  const [previous] = useQuery(
-    seq > 1 ? 'log' : null,
-    { graph, until: seq - 1, limit: 1 },
+  const { change: previous } = useNewestChange(
+    seq > 1,
+    { graph, until: seq - 1 },
     { isImmutable: true },
-  ).rows;
+  );
   // The log is newest first, and many sequence numbers have no commit. Search a window after `seq`,
   // and widen it while it is empty.
   const [widened, setWidened] = useState({});

@@ -1,6 +1,6 @@
 // The Tree view: browses the Xenstore tree at any revision, and highlights the nodes that differ
 // from another revision. A node's panel lists its changes.
-import { ChangeList, Steppers } from './changes.js';
+import { ChangeList, Steppers, useNewestChange } from './changes.js';
 import { isExternalRepository, useQuery } from './client.js';
 import { html, useEffect, useMemo, useRef, useState } from './preact.js';
 import { navigate, routeUrl, urlWith, useDraftFields } from './route.js';
@@ -235,11 +235,11 @@ function Slider({ route, seq }) {
 export function Tree({ route }) {
   const { path = '', since, until, at = until ?? '' } = route.fields;
   const isFixed = /^\d+$/.test(at); // A time may be in the future, or an age.
-  const [commit] = useQuery(
-    'log',
-    { until: at, limit: 1 },
+  const { change: commit, expired } = useNewestChange(
+    true,
+    { until: at },
     { isImmutable: isFixed, keepsRows: true },
-  ).rows;
+  );
   const seq = isFixed ? Number(at) : commit?.seq;
   const from = route.fields.from ?? since ?? (commit?.seq > 1 ? commit.seq - 1 : null);
   const diff = useQuery(
@@ -319,6 +319,7 @@ export function Tree({ route }) {
           }
         </p>
       </div>
+      <${Expired} ranges=${expired.filter((row) => row.candidate_seqs)} />
       <ul><${Children} path="/" depth=${0} tree=${tree} /></ul>
     </div>
     ${path && html`<${NodePanel} key=${path} path=${path} tree=${tree} route=${route} />`}

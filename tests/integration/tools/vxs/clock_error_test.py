@@ -1,0 +1,89 @@
+"""Tests the commands that take a time, on a daemon whose clock was briefly wrong."""
+
+import json
+import os
+import pathlib
+import struct
+import subprocess
+import tempfile
+import time
+import unittest
+
+from wire_client import Type, WireClient
+
+BUILD = pathlib.Path(os.environ["VXS_BUILD_DIR"]).resolve()
+HOUR = 3600
+
+
+class ClockErrorTest(unittest.TestCase):
+    def setUp(self):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.env = os.environ | {"XENSTORED_RUNDIR": str(self.directory), "XENSTORED_PATH": f"{self.directory}/socket"}
+        self.clock = self.enterContext(open(self.directory / "clock", "wb"))
+        self.start = int(time.time()) - 10 * HOUR
+        self.set_clock(-100)
+        daemon = self.enterContext(subprocess.Popen(
+            [BUILD / "daemon/vxenstored", "--no-fork", "--pid-file", self.directory / "pid", "--xen", "off"],
+            env=self.env | {"FAKE_CLOCK_FILE": self.clock.name, "LD_PRELOAD": BUILD / "tests/bin/libother_boot.so"},
+            stderr=subprocess.DEVNULL))
+        self.addCleanup(daemon.terminate)
+        self.client = self.enterContext(WireClient())
+        while self.client.connect_ex(self.env["XENSTORED_PATH"]) != 0:
+            self.assertIsNone(daemon.poll())
+            # Delay: the polling interval.
+            time.sleep(0.05)
+        self.client.call(Type.READ, "/")
+
+    def set_clock(self, seconds):
+        os.pwrite(self.clock.fileno(), struct.pack("q", int((self.start + seconds - time.time()) * 1e6)), 0)
+
+    def vxs(self, command, *times):
+        arguments = command.format(*(f"@{self.start + seconds}" for seconds in times)).split()
+        return subprocess.run([BUILD / "tools/vxs", "--json", *arguments], env=self.env, capture_output=True,
+                              text=True, check=False)
+
+    def column(self, field, command, *times):
+        result = self.vxs(command, *times)
+        self.assertEqual((result.returncode, result.stderr), (0, ""), command)
+        return [json.loads(line)[field] for line in result.stdout.splitlines()]
+
+    def check(self, offset):
+        """Writes the values 0 to 4, 100 seconds apart. The clock is wrong for the value 2."""
+        for value in range(5):
+            self.set_clock(100 * value + (offset if value == 2 else 0))
+            self.client.call(Type.WATCH, f"/w{value}", "token")
+            self.client.call(Type.WRITE, "/x", value)
+            self.client.call(Type.READ, "/x")
+        seqs = self.column("seq", "log --reverse /x")
+        for seconds, value in (50, 0), (350, 3), (450, 4):
+            self.assertEqual(self.column("value", "read /x --at {}", seconds), [str(value)])
+            self.assertEqual(self.column("seq", "log --reverse /x --until {}", seconds), seqs[:value + 1])
+            self.assertEqual(len(self.column("path", "watches --at {}", seconds)), value + 1)
+        self.assertEqual(self.column("seq", "log --reverse --since {}", 50), seqs[1:])
+        self.assertEqual(self.column("seq", "log --since {}", 350), seqs[4:])
+        self.assertEqual(self.column("commit_count", f"top time --intervals 10 --since {seqs[0]}")[-1], 1)
+
+        result = self.vxs("read /x --at {}", 250)
+        self.assertEqual(result.stderr.count("is ambiguous"), 1)
+        self.assertEqual(json.loads(result.stdout.splitlines()[1])["candidate_seqs"], seqs[1:3])
+        for command in "restore /x --at {}", "pin add incident {}":
+            result = self.vxs(command, 250)
+            self.assertEqual((result.returncode, result.stdout), (1, ""))
+            self.assertRegex(result.stderr, f"ambiguous.*#{seqs[1]} .*#{seqs[2]} ")
+            self.assertEqual(self.vxs(command, 350).returncode, 0)
+
+    def test_years_ahead(self):
+        self.check(50_000 * HOUR)
+
+    def test_an_hour_ahead(self):
+        self.check(HOUR)
+
+    def test_an_hour_behind(self):
+        self.check(-HOUR)
+
+    def test_1970(self):
+        self.check(-self.start)
+
+
+if __name__ == "__main__":
+    unittest.main()
