@@ -55,10 +55,20 @@ class LogWalker {
                                                            : filter.up_to_seq.value_or(~Seq{0})) {}
 
   Result<void> run(const ObjectId& newest) {
-    if (filter_.source != LogSource::kFailed) {
+    if (filter_.source == LogSource::kFailed) {
+      VXS_TRY(resolve_start());
+    } else {
       Result<void> status;
+      ChainQuery chain = query();
+      // Without an index, locating the start reads the whole range, but most walks end early.
+      chain.before_part = [&](const IndexPart& part) {
+        if (needs_start_ && part.earliest_us() < filter_.since_us) status = resolve_start();
+        chain.after_seq = filter_.after_seq;
+        chain.since_us = filter_.since_us;
+        return status.has_value();
+      };
       VXS_TRY(
-          walk_chain(repository_, newest, query(), [&](const auto& head, const std::string& bytes) {
+          walk_chain(repository_, newest, chain, [&](const auto& head, const std::string& bytes) {
             status = visit_commit(head, bytes);
             return status && should_continue_;
           }));
@@ -68,6 +78,14 @@ class LogWalker {
   }
 
  private:
+  Result<void> resolve_start() {
+    needs_start_ = false;
+    failed_.clear();  // They were read with the previous bounds.
+    if (filter_.source != LogSource::kApplied)
+      failed_up_to_ = std::min(position_, filter_.up_to_seq.value_or(position_));
+    return resolve_since(repository_, filter_);
+  }
+
   [[nodiscard]] bool matches_all_paths() const { return filter_.path.empty(); }
 
   [[nodiscard]] ChainQuery query() const {
@@ -162,6 +180,7 @@ class LogWalker {
   }
 
   Result<void> visit_failed_after(Seq position) {
+    position_ = position;
     while (should_continue_) {
       if (failed_.empty() && failed_up_to_ > position) VXS_TRY(read_failed_batch());
       if (failed_.empty() || failed_.front().seq() <= position) break;
@@ -189,7 +208,9 @@ class LogWalker {
   }
 
   const Repository& repository_;
-  const LogFilter& filter_;
+  LogFilter filter_;
+  bool needs_start_ = filter_.since_us.has_value();  // Until resolve_start().
+  Seq position_ = ~Seq{0};  // All later failed transactions have been visited.
   const std::function<bool(const HistoryCommit&)>& visit_;
   TracedPath path_;
   PathTrace trace_;  // Result of the previous lookup.
@@ -223,12 +244,13 @@ Result<Seq> last_record_at(const Repository& repository, const TimePosition& pos
 
 }  // namespace
 
-Result<void> select_since(const Repository& repository, std::int64_t time_us, LogFilter& filter) {
-  filter.since_us = time_us;
-  if (!repository.main_head()) return {};  // The caller may wait for the first commit.
+Result<void> resolve_since(const Repository& repository, LogFilter& filter) {
+  if (!filter.since_us) return {};
+  const std::int64_t time_us = *filter.since_us;
   const TimePosition position = VXS_TRY(locate_time(repository, time_us, time_us - 1));
   if (position.is_ordered()) return {};
-  filter.after_seq = VXS_TRY(last_record_at(repository, position, time_us - 1));
+  const Seq seq = VXS_TRY(last_record_at(repository, position, time_us - 1));
+  filter.after_seq = std::max(filter.after_seq, seq);
   if (position.has_earlier_after) filter.since_us.reset();
   return {};
 }
@@ -236,7 +258,7 @@ Result<void> select_since(const Repository& repository, std::int64_t time_us, Lo
 Result<void> select_until(const Repository& repository, std::int64_t from_us, std::int64_t to_us,
                           LogFilter& filter) {
   filter.until_us = to_us;
-  if (!repository.main_head()) return {};
+  if (!repository.main_head()) return {};  // The caller may wait for the first commit.
   const TimePosition position = VXS_TRY(locate_time(repository, from_us, to_us));
   if (position.is_ordered()) return {};
   filter.up_to_seq = VXS_TRY(last_record_at(repository, position, to_us));

@@ -44,11 +44,11 @@ struct LogFilter {
   }
 };
 
-/// Restrict `filter` to the changes that were made from `time_us` on, or up to the end of a period
-/// as in Revision. Unlike `since_us` and `until_us` alone, this also holds for misdated changes.
-/// Errors: those of locate_time().
-[[nodiscard]] Result<void> select_since(const Repository& repository, std::int64_t time_us,
-                                        LogFilter& filter);
+/// Converts `since_us` into bounds that also hold for misdated changes. walk_log() does so by
+/// itself. Errors: those of locate_time().
+[[nodiscard]] Result<void> resolve_since(const Repository& repository, LogFilter& filter);
+/// Sets the upper bounds to the end of a period, which is as in Revision. Unlike `until_us` alone,
+/// they also hold for misdated changes. Errors: those of locate_time().
 [[nodiscard]] Result<void> select_until(const Repository& repository, std::int64_t from_us,
                                         std::int64_t to_us, LogFilter& filter);
 

@@ -310,6 +310,10 @@ Result<void> walk_chain(
   std::function<bool()> visit_oldest;
   const auto visit_part = [&](const IndexPart& part, std::size_t first,
                               const CommitIdLookup& id_of) {
+    if (query.before_part && !query.before_part(part)) {
+      visit_oldest = {};
+      return false;
+    }
     if (is_after_range(part, query)) {
       visit_oldest = [&visit_commit, id_of, oldest = part.size() - 1] {
         return visit_commit(id_of(oldest));

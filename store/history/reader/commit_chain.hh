@@ -49,6 +49,9 @@ struct ChainQuery {
   IndexVisitor index_visitor{};
   /// Optional. Must exclude only keys that no filter accepts. REQUIRES: no `index_visitor`.
   KeyPruner prune{};
+  /// If set, called before each index part. It may change the lower bounds, and returns false to
+  /// end the walk.
+  std::function<bool(const IndexPart&)> before_part{};
 };
 
 /// Calls `visit` with each selected commit and its raw bytes, starting at `newest`, until it

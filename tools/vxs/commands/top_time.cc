@@ -211,7 +211,8 @@ Result<void> print_top_time(Context& context, const reader::Repository& reposito
   }
   const auto source = VXS_TRY(reader::history_source(repository));
   if (!source.has_times()) return not_found("cannot show activity: a dump has no times");
-  const reader::LogFilter& filter = selection.filter();
+  reader::LogFilter filter = selection.filter();
+  if (selection.is_range_only()) VXS_TRY(reader::resolve_since(repository, filter));
   const auto intervals =
       VXS_TRY(selection.is_range_only() ? count_range(repository, filter, interval_count)
                                         : count_selected(repository, selection, interval_count));

@@ -80,7 +80,7 @@ class VmLister {
 
   Result<void> run() {
     const auto since = VXS_TRY(parse_since(repository_, options_.since));
-    InstanceQuery query{.after_seq = since.seq};
+    InstanceQuery query{.after_seq = since.seq, .since_us = since.time_us};
     if (xen::is_uuid(options_.vm)) {
       instances_ =
           VXS_TRY(reader::find_vms_by_uuid(repository_, investigator_.head().id, options_.vm));

@@ -115,17 +115,16 @@ class HostOverview {
         at_(std::move(at)) {}
 
   Result<Verdict> run(const std::string& since_text) {
-    auto since = VXS_TRY(parse_since(repository_, since_text));
-    InstanceQuery query;
+    const auto since = VXS_TRY(parse_since(repository_, since_text));
+    InstanceQuery query{.after_seq = since.seq, .since_us = since.time_us};
     // Someone who ingests a log wants to know about all of it.
     const auto head = VXS_TRY(reader::read_commit(repository_, investigator_.head().id));
     const std::string scope = describe_scope(head.source());
     if (since_text.empty() && scope.empty()) {
-      since = VXS_TRY(since_time(repository_, investigator_.now_us() - kDefaultPeriodUs));
+      query.since_us = investigator_.now_us() - kDefaultPeriodUs;
       query.max_recent = kDefaultRecentVms;
     }
-    query.after_seq = since.seq;
-    std::optional<std::int64_t> since_us = since.time_us;
+    std::optional<std::int64_t> since_us = query.since_us;
     VXS_TRY(investigator_.for_each(query, true, [&](const Instance& instance) -> Result<bool> {
       add(instance);
       if (vm_count_ == query.max_recent)

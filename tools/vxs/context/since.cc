@@ -4,22 +4,16 @@
 
 #include "store/base/result.hh"
 #include "store/history/reader/revision_lookup.hh"
-#include "store/history/reader/timeline.hh"
 
 namespace vxs::tools {
-
-Result<Since> since_time(const reader::Repository& repository, std::int64_t time_us) {
-  const auto position = VXS_TRY(reader::locate_time(repository, time_us, time_us - 1));
-  return Since{time_us, position.candidates.empty() ? 0 : position.candidates.front().seq};
-}
 
 Result<Since> parse_since(const reader::Repository& repository, const std::string& text) {
   Since since;
   if (text.empty()) return since;
   const auto revision = VXS_TRY(reader::parse_revision(repository, text));
-  if (revision.kind == reader::Revision::Kind::kTime)
-    return since_time(repository, revision.from_us);
-  if (revision.kind == reader::Revision::Kind::kSeq) {
+  if (revision.kind == reader::Revision::Kind::kTime) {
+    since.time_us = revision.from_us;
+  } else if (revision.kind == reader::Revision::Kind::kSeq) {
     since.seq = revision.seq;
   } else {
     const auto commit = VXS_TRY(reader::resolve_revision(repository, revision));
@@ -31,14 +25,9 @@ Result<Since> parse_since(const reader::Repository& repository, const std::strin
 
 Result<void> set_range(const reader::Repository& repository, const std::string& since,
                        const std::string& until, reader::LogFilter& filter) {
-  if (!since.empty()) {
-    const auto begin = VXS_TRY(reader::parse_revision(repository, since));
-    if (begin.kind == reader::Revision::Kind::kTime) {
-      VXS_TRY(reader::select_since(repository, begin.from_us, filter));
-    } else {
-      filter.after_seq = VXS_TRY(parse_since(repository, since)).seq;
-    }
-  }
+  const auto begin = VXS_TRY(parse_since(repository, since));
+  filter.since_us = begin.time_us;
+  filter.after_seq = begin.seq;
   if (until.empty()) return {};
   const auto revision = VXS_TRY(reader::parse_revision(repository, until));
   if (revision.kind == reader::Revision::Kind::kTime) {

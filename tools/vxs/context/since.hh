@@ -13,11 +13,9 @@ namespace vxs::tools {
 
 /// The lower bound of a range of changes.
 struct Since {
-  std::optional<std::int64_t> time_us;  ///< the time that `seq` stands for, if any
+  std::optional<std::int64_t> time_us;  ///< select changes at or after this time
   Seq seq = 0;                          ///< select changes with a higher sequence number
 };
-/// Returns the bound for the commits that were made from `time_us` on. Errors: kNotFound, kIo.
-[[nodiscard]] Result<Since> since_time(const reader::Repository& repository, std::int64_t time_us);
 /// Parses the argument of --since. An empty `text` selects all changes. Fails with the same errors
 /// as find_revision().
 [[nodiscard]] Result<Since> parse_since(const reader::Repository& repository,

@@ -14,6 +14,7 @@
 #include "store/history/reader/boundary.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
+#include "store/history/reader/timeline.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/tree_view.hh"
 #include "store/xen/paths.hh"
@@ -209,8 +210,13 @@ class InstanceScanner {
 
   Result<void> scan_part(const store::IndexPart& part, std::size_t first,
                          const reader::CommitIdLookup& id_of) {
-    const bool leaves_range =
-        is_in_range_ && query_.after_seq != 0 && part.oldest_seq() <= query_.after_seq;
+    if (is_in_range_ && !since_seq_ && query_.since_us && part.earliest_us() < *query_.since_us) {
+      const auto position =
+          VXS_TRY(reader::locate_time(repository_, *query_.since_us, *query_.since_us - 1));
+      since_seq_ = position.candidates.empty() ? 0 : position.candidates.front().seq;
+    }
+    const Seq after_seq = std::max(query_.after_seq, since_seq_.value_or(0));
+    const bool leaves_range = is_in_range_ && after_seq != 0 && part.oldest_seq() <= after_seq;
     const auto stamps = leaves_range ? part.stamps() : std::vector<store::IndexPart::Stamp>();
     const auto found = part.find([this](const CommitKey& key) { return is_relevant(key); },
                                  [this](const CommitKey& key) { return prune(key); });
@@ -221,7 +227,7 @@ class InstanceScanner {
       for (; match != found.matches.end() && match->commit == commit; ++match)
         keys.push_back(found.key(*match));
       if (commit < first) continue;
-      if (leaves_range && stamps[commit].seq <= query_.after_seq) is_in_range_ = false;
+      if (leaves_range && stamps[commit].seq <= after_seq) is_in_range_ = false;
       VXS_TRY(scan_commit({age_ + commit, id_of(commit)}, keys));
     }
     age_ += part.size();
@@ -399,6 +405,7 @@ class InstanceScanner {
   SharedCommits shared_;
   std::uint64_t age_ = 0;  ///< The age of the newest commit of the current index part.
   std::size_t found_count_ = 0;
+  std::optional<Seq> since_seq_;  // The position of `since_us`, once the scan may reach it.
   bool is_in_range_ = true, is_stopped_ = false;
 };
 

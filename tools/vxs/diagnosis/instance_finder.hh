@@ -55,8 +55,9 @@ struct InstanceLocation {
 struct InstanceQuery {
   std::set<DomId> domids{};  ///< Default: all except dom0.
   std::string name{};        ///< If set, domids that only ever had other names are skipped.
-  /// Instances that ended up to this record are skipped.
+  // Instances that ended before these bounds are skipped.
   Seq after_seq = 0;
+  std::optional<std::int64_t> since_us{};
   /// Once this many instances have been found, those that ended before them are skipped too.
   std::optional<std::size_t> max_recent{};
   /// Ends the scan after about this many commits, and skips the instances that started earlier.

@@ -112,7 +112,7 @@ TEST_F(WriterRoundTripTest, Bug_ResolvesTimesAfterClockStepsBack) {
     return true;
   });
   ASSERT_TRUE(status);
-  EXPECT_EQ(since, (std::vector<Seq>{7, 5, 4, 3}));
+  EXPECT_EQ(since, (std::vector<Seq>{7, 6, 5, 4}));
 }
 
 // There are four records per second, as during a VM start.

@@ -83,7 +83,7 @@ class TimelineTest : public HistoryOverQuotaTest {
     reader::LogFilter filter;
     filter.domain = 0;
     filter.source = reader::LogSource::kAll;
-    ASSERT_TRUE(reader::select_since(opened, from_us, filter));
+    filter.since_us = from_us;
     ASSERT_TRUE(reader::select_until(opened, to_us, to_us, filter));
     Seqs listed, expected;
     ASSERT_TRUE(reader::walk_log(opened, *opened.main_head(), filter, [&](const auto& commit) {
