@@ -164,7 +164,7 @@ void HistoryQuota::track_lifecycle(const StateRecord& record) {
     return retire_domain(destroyed->domid, record.time_us);
   }
   const auto* discovered = std::get_if<DomainDiscovered>(&record.change);
-  if (discovered == nullptr) return;
+  if (discovered == nullptr || is_exempt(discovered->domid)) return;
   const auto current = budgets_.find(discovered->domid);
   if (current != budgets_.end() && current->second.incarnation == discovered->incarnation) {
     Budget& budget = current->second;
@@ -237,7 +237,7 @@ bool HistoryQuota::is_over_quota(DomId domid) const noexcept {
 }
 
 void HistoryQuota::restore(const Guest& guest) {
-  if (burst_bytes_ == 0) return;
+  if (is_exempt(guest.domid)) return;  // Version 0.3.0 also saved the usage of dom0.
   const double balance = std::max(0.0, burst_bytes_ - static_cast<double>(guest.burst_bytes));
   const bool over_quota = balance < kRecoveryFraction * burst_bytes_;
   budgets_[guest.domid] = {.incarnation = guest.incarnation,

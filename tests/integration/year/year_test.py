@@ -41,7 +41,7 @@ class Year:
         self.clock_error = 0
         self.outage = None  # why the history is not being written
         self.checked = 0  # the number of changes at the previous checkpoint
-        host.configure(keep_free=f"{KEEP_FREE // MIB}MiB", guest_burst="256KiB")
+        host.configure(keep_free=f"{KEEP_FREE // MIB}MiB")
         self.set_limits(days=0, mib=96)
 
     # Steps
@@ -98,7 +98,8 @@ class Year:
 
     def set_limits(self, days, mib):
         self.record.max_age, self.record.max_size = days * DAY, mib * MIB
-        self.host.configure(max_age=f"{days}d" if days else "0", max_size=f"{mib}MiB")
+        self.host.configure(max_age=f"{days}d" if days else "0", max_size=f"{mib}MiB",
+                            guest_burst="256KiB" if mib > 64 else "128KiB")
 
     def set_clock_error(self, error, at_boot=False):
         self.settle()
@@ -184,6 +185,7 @@ class Year:
     @event
     def runaway_script(self):
         """Reaches max-size, except in a quick run."""
+        self.set_limits(self.record.max_age // DAY, 96)
         for _ in range(quick_or_full(1, self.random.randint(60, 90))):
             self.record.bytes += MIB
             self.write_noise(self.host.client, "/year/noise", MIB)
@@ -196,7 +198,8 @@ class Year:
         guest = self.host.start_vm("chatty")
         self.record.bytes += MIB // 2
         self.write_noise(guest, "data/noise", MIB // 2)
-        self.host.wait_for(lambda status: guest.domid in status["history_over_quota_domains"], "it is over quota")
+        self.host.wait_for(lambda status: guest.domid in status["history_over_quota_domains"]["domids"],
+                           "the guest is over its quota")
         self.change()
         guest.call(Type.WRITE, "data/deferred", "x" * 2000)
         change = self.change()
@@ -367,6 +370,7 @@ class Year:
         self.idle(DAY + HOUR)
         self.change()
         self.await_expiry()
+        assert 0 not in self.host.status()["history_over_quota_domains"]["domids"], "dom0 has a history quota"
         changes, count = self.record.changes, quick_or_full(1, 3)
         recent, self.checked = changes[self.checked:], len(changes)
         samples = self.sampler.choices(recent, k=count) + self.sampler.choices(changes, k=count)

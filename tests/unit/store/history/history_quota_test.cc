@@ -128,6 +128,15 @@ TEST_F(HistoryQuotaTest, RebootAfterRestartDoesNotResetQuota) {
   EXPECT_TRUE(quota.is_over_quota(6, 2, kStartUs));
 }
 
+// Regression test: after max-size was lowered, snapshots omitted the values of dom0.
+TEST_F(HistoryQuotaTest, Bug_ControlDomainHasNoSavedUsage) {
+  add_domain(0, 0, 77, kStartUs);
+  quota.charge(0, 1000);
+  EXPECT_TRUE(quota.guests_to_save().empty());
+  quota.restore({0, 0, 1000, {}});
+  EXPECT_FALSE(quota.is_over_quota(0));
+}
+
 // The log message recommends raising the quota, so doing that must take effect immediately.
 TEST_F(HistoryQuotaTest, QuotaIncreaseIsAvailableImmediately) {
   (void)quota.is_over_quota(5, 1, kStartUs);
