@@ -64,10 +64,12 @@ class Checks:
         may_be_ambiguous = self.record.may_be_ambiguous(change)
         index = self.record.changes.index(change)
         self._read(change, f"#{change.seq}", change.value, not change.commit, False)
-        if change.commit or not may_be_ambiguous:
-            self._read(change, timestamp(change.answered), change.value, not change.commit, may_be_ambiguous)
+        if change.commit or not change.is_misdated:
+            # The reply follows the commit, so its time may already be in a hole.
+            is_at_gap = not all(each.commit for each in self.record.changes[index:index + 2])
+            self._read(change, timestamp(change.answered), change.value, is_at_gap, may_be_ambiguous)
         previous = self.record.changes[index - 1]
-        if change.commit and change.old_value and previous.time == previous.answered:
+        if change.commit and change.old_value and not (previous.is_misdated or change.is_misdated):
             self._read(change, timestamp(change.sent), change.old_value, not previous.commit, may_be_ambiguous)
 
     def _read(self, change, revision, expected, may_be_missing, may_be_ambiguous):
@@ -80,20 +82,21 @@ class Checks:
         """Lists the changes from `first` to `last`, by revision and by time."""
         changes = self.record.changes
         selected = changes[changes.index(first):changes.index(last) + 1]
-        self._log(f"#{first.seq}", f"#{last.seq}", selected[1:], [])
-        if first.sent < last.answered:
-            timed = [each for each in changes if first.sent < each.answered and each.sent < last.answered]
-            self._log(timestamp(first.sent), timestamp(last.answered), timed,
-                      filter(self.record.may_be_ambiguous, changes))
+        self._log(f"#{first.seq}", f"#{last.seq}", selected[1:], False)
+        if not first.is_misdated and not last.is_misdated:
+            self._log(timestamp(first.sent), timestamp(last.answered), selected,
+                      any(map(self.record.may_be_ambiguous, (first, last))))
 
-    def _log(self, since, until, changes, ambiguous):
+    def _log(self, since, until, changes, may_be_ambiguous):
         result = self.host.vxs("log", "--since", since, "--until", until, check=False)
+        if may_be_ambiguous and "ambiguous" in result.stderr:
+            return
         wrong = set(re.findall(rf"({VALUE})$", result.stdout, re.MULTILINE))
         wrong ^= {each.value for each in changes if each.commit}
         if "ambiguous" in result.stderr:
-            wrong -= {each.value for each in ambiguous}
+            wrong -= {each.value for each in self.record.changes if each.is_misdated}
         assert not wrong, f"the log from {since} to {until} is wrong about {sorted(wrong)}: {result.stderr}"
-        missing = [each for each in changes if not each.commit and not self.record.may_be_ambiguous(each)]
+        missing = [each for each in changes if not each.commit]
         assert not missing or NAMES_GAP.search(result.stdout + result.stderr), \
             f"the log from {since} to {until} names no gap for {missing[0]}: {result.stdout}{result.stderr}"
 

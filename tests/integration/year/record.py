@@ -25,6 +25,11 @@ class Change:
     unrecorded: str | None  # why the change may never reach the history
     deletable: str | None = None  # why the rule no longer protects it
     commit: str | None = None  # as of the latest audit
+    delayed_until: int = 0  # the end of the outage during which it waited in the journal
+
+    @property
+    def is_misdated(self):
+        return self.time != self.answered
 
 
 class Record:
@@ -70,10 +75,11 @@ class Record:
             return max(change.time, self.upgraded_at)
 
         return [each for each in self.changes
-                if each.commit and self.max_age and now - dated(each) > self.max_age + EPOCH_SPAN
+                if each.commit and self.max_age
+                and now - max(dated(each), each.delayed_until) > self.max_age + EPOCH_SPAN
                 and all(abs(dated(each) - dated(pin)) > EPOCH_SPAN for pin in self.pins.values())]
 
     def may_be_ambiguous(self, change):
         """Returns whether the clock was wrong at `change`, or was later set back to before it."""
         later = self.changes[self.changes.index(change) + 1:]
-        return change.time != change.answered or any(each.sent < change.answered for each in later)
+        return change.is_misdated or any(each.sent < change.answered for each in later)

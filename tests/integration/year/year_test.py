@@ -77,6 +77,13 @@ class Year:
         # The margin covers the time that passes while the test waits for the daemon.
         self.record.apply_limits(self.now() + HOUR)
 
+    def end_outage(self):
+        self.outage = None
+        self.settle()
+        for change in self.record.changes:
+            if change.unrecorded:
+                change.delayed_until = self.now()
+
     def idle(self, duration):
         self.settle()
         self.host.advance(duration)
@@ -95,6 +102,8 @@ class Year:
         self.values.clear()
         self.host.advance(3 * MINUTE)
         self.host.boot()
+        if self.outage == "low disk space":
+            self.host.wait_for(lambda status: status["history_state"] == "suspended", "the history pauses")
 
     def set_limits(self, days, mib):
         self.record.max_age, self.record.max_size = days * DAY, mib * MIB
@@ -146,8 +155,7 @@ class Year:
         lag = self.host.status()["history_lag_records"]
         assert lag < 1000, f"the history claims to be {lag} records behind"
         self.host.set_free_space(DISK_SIZE)
-        self.outage = None
-        self.settle()
+        self.end_outage()
 
     def await_expiry(self):
         """REQUIRES: a day of uptime since the last jump of the clock."""
@@ -358,8 +366,7 @@ class Year:
         self.work(2, DAY)
         self.random.choice([self.reboot, self.overrun_journal])()
         self.host.configure(enabled=True)
-        self.outage = None
-        self.settle()
+        self.end_outage()
         raised = {code for code in self.checks.problems() - problems if code.startswith("history-")}
         assert not raised, f"a deliberate gap raises {raised}"
 
