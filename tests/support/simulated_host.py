@@ -120,7 +120,7 @@ class SimulatedHost(contextlib.AbstractContextManager):
 
     # Power
 
-    def boot(self):
+    def boot(self, *options):
         (self.dir / "boot-id").write_text(f"{uuid.uuid4()}\n")
         uptime = time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1000 + self._clock[ELAPSED]
         self._clock[UPTIME_OFFSET] = 20 * SECOND - uptime
@@ -128,7 +128,7 @@ class SimulatedHost(contextlib.AbstractContextManager):
         with open(self.dir / "log", "a") as log:
             self.supervisor = subprocess.Popen(
                 [self.build / "daemon/vxenstored", "--no-fork", "--xen", "on", "--backoff-max", "20ms",
-                 "--pid-file", self.run_dir / "pid", *self._options],
+                 "--pid-file", self.run_dir / "pid", *self._options, *options],
                 env=self._environment | {
                     "FAKEXEN_DIR": self.run_dir / "machine",
                     "LD_PRELOAD": f"{BUILD}/tests/fakexen/libfakexen.so:{self._environment['LD_PRELOAD']}"},
