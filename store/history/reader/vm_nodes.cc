@@ -126,9 +126,7 @@ void VmNodes::add_drivers(const Repository& repository, const HistoryCommit& com
   const auto& requests = commit.message.requests;
   for (const RequestTrailer& request : requests) {
     const DomId host = unknown_driver(request.path);
-    // The daemon's clean-up after a guest has no domid.
-    if (host != 0 && request.op() != Op::kRm && commit.message.domid().value_or(host) != host)
-      drivers_.insert(host);
+    if (host != 0) drivers_.insert(host);
   }
   if (requests.empty() || !requests.back().is_listed()) add_linked_drivers(repository, commit.tree);
 }
@@ -191,10 +189,8 @@ bool VmNodes::ever_contains(std::string_view path) const { return contains(path,
 
 bool VmNodes::contains(std::string_view path, Seq first, Seq last) const {
   const xen::Place place = xen::parse(path);
-  const bool is_backend =
-      place.area == xen::Area::kBackends || place.area == xen::Area::kBackendErrors;
-  if (is_backend && place.host_domid != 0 && place.host_domid != domid_ && !may_lack_links_ &&
-      !drivers_.contains(place.host_domid))
+  if (place.area == xen::Area::kBackendErrors && place.host_domid != 0 &&
+      place.host_domid != domid_ && !may_lack_links_ && !drivers_.contains(place.host_domid))
     return false;
   return place.belongs_to(domid_) || std::ranges::any_of(uuids_, [&](const UuidRange& range) {
            return range.uuid == place.uuid && range.first <= last && first <= range.last;

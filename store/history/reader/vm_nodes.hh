@@ -20,8 +20,8 @@ namespace vxs::store::reader {
 /// remain the VM's until the domain path is created again, and those named after the UUID until one
 /// of them is created or written again.
 ///
-/// A guest can forge the path of a backend, so backends and their errors count only in dom0 and in
-/// the driver domains that serve the VM.
+/// Only a driver domain can create backends, but any guest can write below `error`. The errors of a
+/// backend therefore count only in dom0 and in the domains that have had a backend of the VM.
 class VmNodes {
  public:
   /// Searches the history up to `head`. The newest UUID is assumed to remain valid. Errors: kIo.
@@ -51,7 +51,7 @@ class VmNodes {
   /// Returns the domain that holds `path`, if that is a backend directory of the VM and the domain
   /// is not in drivers_ yet. Otherwise returns 0.
   [[nodiscard]] DomId unknown_driver(std::string_view path) const;
-  /// Adds the domains in which `commit` shows another client setting up a backend.
+  /// Adds the domains in which `commit` changes a backend directory of the VM.
   void add_drivers(const Repository& repository, const HistoryCommit& commit);
   /// Adds the domains to which the frontends in the tree `root` point.
   void add_linked_drivers(const Repository& repository, const ObjectId& root);

@@ -30,8 +30,9 @@ Result<ShowTarget> find_commit(const reader::Repository& repository, const std::
   const auto id = VXS_TRY(by_seq ? reader::find_seq(repository, revision.seq)
                                  : reader::resolve_revision(repository, revision));
   auto commit = VXS_TRY(reader::skip_markers(repository, id));
-  // An aggregate commit must not hide the change whose time it shares.
-  while (revision.kind == reader::Revision::Kind::kTime && commit.aggregated) {
+  // An aggregate or split commit must not hide the change whose time it shares.
+  while (revision.kind == reader::Revision::Kind::kTime &&
+         (commit.aggregated || commit.is_structural) && !commit.first_parent.is_null()) {
     const auto parent = VXS_TRY(reader::skip_markers(repository, commit.first_parent));
     if (parent.time_us < std::min(commit.time_us, revision.from_us)) break;
     commit = parent;

@@ -183,10 +183,10 @@ TEST_F(TimelineTest, Bug_AggregateThatVersion030BackdatedIsHarmless) {
   EXPECT_EQ(reader::time_reached(opened, head).value(), us(40));
 }
 
-TEST_F(TimelineTest, Bug_OnlyADomainThatServesAVmHoldsItsBackends) {
+TEST_F(TimelineTest, Bug_OnlyADomainThatServesAVmReportsItsBackendErrors) {
   scenario.write("/local/domain/7/backend/vif/5/0/state", "1");
-  scenario.write("/local/domain/8/backend/vif/5/0/state", "1", 8);
-  scenario.remove("/local/domain/8/backend/vif/5");
+  scenario.write("/local/domain/8/backend/vif/6/0/state", "1");
+  scenario.write("/local/domain/9/error/backend/vif/5/0/error", "forged", 9);
   scenario.remove("/local/domain/7");
   flush();
   const auto opened = *open_with_index(repository);
@@ -195,7 +195,6 @@ TEST_F(TimelineTest, Bug_OnlyADomainThatServesAVmHoldsItsBackends) {
   for (const int host : {0, 7, 8, 9}) {
     const std::string home = "/local/domain/" + std::to_string(host);
     EXPECT_EQ(nodes.ever_contains(home + "/error/backend/vif/5/0/error"), host < 8) << host;
-    EXPECT_EQ(nodes.ever_contains(home + "/backend/vif/5/0/state"), host < 8) << host;
     for (const char* const ancestor : {"", "/backend", "/backend/vif"})
       EXPECT_EQ(nodes.may_be_shared_ancestor(home + ancestor), host < 8) << host << ancestor;
   }

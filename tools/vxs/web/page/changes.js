@@ -247,7 +247,8 @@ export function NodeChanges({ changes: all, linkTo }) {
 /// lists the older records of an aggregate commit first, so the search continues past them.
 export function useNewestChange(isEnabled, fields, options) {
   const { rows, expired } = useQuery(isEnabled ? 'log' : null, { ...fields, limit: 1 }, options);
-  const more = useQuery(rows[0]?.aggregated ? 'log' : null, { ...fields, limit: 500 }, options);
+  const mayBeOlder = rows[0]?.aggregated || rows[0]?.seq === null;
+  const more = useQuery(mayBeOlder ? 'log' : null, { ...fields, limit: 500 }, options);
   const change = more.rows.reduce((newest, row) => (row.seq > newest.seq ? row : newest), rows[0]);
   return { change, expired };
 }

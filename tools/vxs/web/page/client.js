@@ -222,7 +222,8 @@ export function useQuery(
       let lastUpdate = performance.now();
       try {
         for await (const row of streamRows(command, fields, controller.signal)) {
-          if (/^(ambiguous_time|expired|omitted_attempts|watch_note)\//.test(row.schema)) expired.push(row);
+          if (/^(ambiguous_time|expired|omitted_attempts|watch_note)\//.test(row.schema))
+            expired.push(row);
           else if (row.note === undefined) rows.push(row);
           else note = row.note;
           if (rows.length === maxRows) break;
