@@ -102,6 +102,7 @@ class EpochSet {
 
   /// Saves the list, and makes the repository match it.
   Result<void> apply();
+  Result<void> match_list();
   /// Like apply(), but also records and logs the periods that this removes.
   Result<void> apply_removal(std::string_view verb, std::span<const MissingPeriod> periods);
   Result<void> update_refs(const Refs& epoch_refs);
