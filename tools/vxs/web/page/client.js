@@ -222,11 +222,7 @@ export function useQuery(
       let lastUpdate = performance.now();
       try {
         for await (const row of streamRows(command, fields, controller.signal)) {
-<<<<<<< HEAD
           if (/^(ambiguous_time|expired|missing|omitted_attempts|watch_note)\//.test(row.schema))
-=======
-          if (/^(ambiguous_time|expired|omitted_attempts|watch_note)\//.test(row.schema))
->>>>>>> d8f6129d9f3b71b028fd278330b988cffbd8c3fe
             expired.push(row);
           else if (row.note === undefined) rows.push(row);
           else note = row.note;
