@@ -204,11 +204,20 @@ class InstanceReader {
     return {};
   }
 
+  Result<bool> is_ended_by_reboot(const HistoryCommit& commit) const {
+    if (!commit.message.reason.ends_with(store::kRestoreReason) || commit.parents.empty())
+      return reader::ends_all_domains(repository_, commit);
+    // The nodes of a running domain are restored, but the domain is not.
+    const auto parent = VXS_TRY(reader::read_commit(repository_, commit.parents.front()));
+    return domid_ != 0 && parent.message.boot_id != commit.message.boot_id &&
+           !reader::domain_file(repository_, parent.tree, domid_).empty();
+  }
+
   /// Reads a commit that does not list its changes: a snapshot, gap, reset, boundary or aggregate.
   Result<void> read_snapshot(const HistoryCommit& commit) {
     const Stamp stamp{commit.time_us, commit.message.newest_seq(), {}, true};
     const bool is_first = history_.records.empty();
-    if (!is_first && VXS_TRY(reader::ends_all_domains(repository_, commit))) {
+    if (!is_first && VXS_TRY(is_ended_by_reboot(commit))) {
       const auto gap = VXS_TRY(reader::find_gap_before(repository_, commit));
       history_.records.push_back({.stamp = stamp,
                                   .gap_since_us = gap ? gap->start_us : std::nullopt,

@@ -133,7 +133,7 @@ class Causes(HostTest):
         self.host.start_vm("db")
         self.host.configure(enabled=True)
         self.expect("disabled", alert=False)
-        self.assertEqual([(vm["name"], vm["domid"]) for vm in self.objects("vms")[:-1]], [("db", 1), ("web", 1)])
+        self.assertEqual([(vm["vm"], vm["domid"]) for vm in self.objects("vms")[:-1]], [("db", 1), ("web", 1)])
         self.host.write("/local/domain/1/data/later", 1)
         self.assertNotIn("data/later", self.text("log", "--vm", "web"))
 
