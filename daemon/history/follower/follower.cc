@@ -343,6 +343,8 @@ std::uint64_t Follower::space_shortfall() {
   return needed - std::min(needed, space.free);
 }
 
+std::string Follower::spare_file() const { return options_.repository + '/' + store::kSpareFile; }
+
 void Follower::create_spare_file() {
   if (task_.follow().in_memory() || env_->exists(spare_file())) return;
   const DiskSpace space = env_->space(options_.repository);
@@ -376,8 +378,8 @@ bool Follower::wait_for_space() {
       auto result = maintain_suspended(writer);
       if (!result && result.error().code == ENOSPC && env_->remove_file(spare_file())) {
         result = maintain_suspended(writer);
-        create_spare_file();
       }
+      create_spare_file();
       if (!result && result.error().code != store::HistoryWriter::kNeedsRepair) {
         if (has_command()) finish_command(result);
         retry_at = Clock::now() + kSuspendedRetryPause;

@@ -118,7 +118,7 @@ class Follower {
   void suspend(std::uint64_t shortfall);
   /// Creates the file whose removal makes room for deleting history from a completely full disk.
   void create_spare_file();
-  [[nodiscard]] std::string spare_file() const { return options_.repository + "/vxenstored/spare"; }
+  [[nodiscard]] std::string spare_file() const;
 
   /// Applies the daemon's updates. If there is none, waits up to `timeout` for one.
   void poll_daemon(std::chrono::milliseconds timeout = {});

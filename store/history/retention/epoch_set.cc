@@ -285,6 +285,7 @@ Result<void> EpochSet::apply_removal(std::string_view verb,
   // The record comes first, so that a crash cannot lose it, unless it might take the last blocks
   // that the removal needs. Without it, readers report an unknown reason.
   constexpr std::uint64_t kAmpleBytes = 256U << 10U;
+  if (files_.env().space(files_.path()).free < kAmpleBytes) (void)files_.remove(kSpareFile);
   const DiskSpace space = files_.env().space(files_.path());
   const bool is_recorded =
       (space.total == 0 || space.free >= kAmpleBytes) && record_missing_periods(files_, periods);

@@ -25,6 +25,9 @@
 
 namespace vxs::store {
 
+/// An optional file without contents, which is removed to make room on a completely full disk.
+inline constexpr const char* kSpareFile = "vxenstored/spare";
+
 /// Not thread-safe. Methods fail with kIo, after which the object must be discarded.
 class EpochSet {
  public:

@@ -481,6 +481,8 @@ TEST_F(HistoryOnSmallDisk, RedactsWithoutAnyFreeSpaceAndThenCatchesUp) {
     commit(5);
   }
   EXPECT_TRUE(has_expired_epochs());
+  EXPECT_THAT(env_->read_file(config_.history_dir() + "/vxenstored/missing").value_or(""),
+              testing::HasSubstr("redact"));
   set_free(20 * kMib);
   ASSERT_TRUE(history.run_until_durable(15));
   history.stop();

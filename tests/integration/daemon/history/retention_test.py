@@ -18,12 +18,12 @@ class RetentionTest(unittest.TestCase):
             self.host.sync()
             self.host.advance(8 * DAY)
             self.host.write("/week", week)
-            for _ in range(mib * 256):
-                self.host.write("/fill", os.urandom(2000).hex())
+            for i in range(mib * 256):
+                self.host.write(f"/fill/{i % 64}", os.urandom(2000).hex())
         self.host.sync()
 
     def weeks(self):
-        return self.host.git("log", "--format=%s").count(" /week")
+        return self.host.git("log", "--grep=^Request: .* /week", "--format=%H").count("\n")
 
     def expect_weeks(self, count):
         self.host.wait_for(lambda _: not any(epoch["expiring"] for epoch in self.epochs()), "epochs expire")
