@@ -285,20 +285,25 @@ Result<void> EpochSet::apply_removal(std::string_view verb,
   // The record comes first, so that a crash cannot lose it, unless it might take the last blocks
   // that the removal needs. Without it, readers report an unknown reason.
   constexpr std::uint64_t kAmpleBytes = 256U << 10U;
+  if (files_.env().space(files_.path()).free < kAmpleBytes) (void)files_.remove(kSpareFile);
   const DiskSpace space = files_.env().space(files_.path());
   const bool is_recorded =
       (space.total == 0 || space.free >= kAmpleBytes) && record_missing_periods(files_, periods);
-  VXS_TRY(write_epochs(files_, epochs_));
+  VXS_TRY(save_list());
   for (const MissingPeriod& period : periods) {
     if (log_) log_(fmt::format("history: {} an epoch with {}", verb, period.describe()));
   }
-  auto applied = apply();
+  auto applied = match_list();
   if (!is_recorded) (void)record_missing_periods(files_, periods);
   return applied;
 }
 
 Result<void> EpochSet::apply() {
   VXS_TRY(save_list());
+  return match_list();
+}
+
+Result<void> EpochSet::match_list() {
   Refs refs;
   std::set<ObjectId> shallow;
   Epoch previous;

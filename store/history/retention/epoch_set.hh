@@ -25,6 +25,9 @@
 
 namespace vxs::store {
 
+/// An optional file without contents, which is removed to make room on a completely full disk.
+inline constexpr const char* kSpareFile = "vxenstored/spare";
+
 /// Not thread-safe. Methods fail with kIo, after which the object must be discarded.
 class EpochSet {
  public:
@@ -102,6 +105,7 @@ class EpochSet {
 
   /// Saves the list, and makes the repository match it.
   Result<void> apply();
+  Result<void> match_list();
   /// Like apply(), but also records and logs the periods that this removes.
   Result<void> apply_removal(std::string_view verb, std::span<const MissingPeriod> periods);
   Result<void> update_refs(const Refs& epoch_refs);

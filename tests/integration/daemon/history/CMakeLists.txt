@@ -18,3 +18,7 @@ vxs_test(history_process_integration_test
 vxs_add_test(history_followers
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/followers_test.py
   RUNS simulated_host)
+
+vxs_add_test(history_retention
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/retention_test.py
+  RUNS simulated_host)

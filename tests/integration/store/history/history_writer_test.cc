@@ -262,7 +262,8 @@ TEST_F(HistoryWriterTest, CommitterTimeFollowsOnlyALargeCorrection) {
     flush();
     reopen();
   }
-  EXPECT_EQ(log("--format=%ct main"), "1800000100\n1800000000\n1800000000\n2000000000\n");
+  EXPECT_EQ(log("--format=%ct --grep=^Seq: main"),
+            "1800000100\n1800000000\n1800000000\n2000000000\n");
   EXPECT_EQ(log("--since=@1800000050 --format=%at main"), "1800000100\n");
   EXPECT_NE(git_ok(repository, "cat-file -p main").find("\nlatest 2000000000\n"),
             std::string::npos);
