@@ -14,6 +14,11 @@ namespace vxs::store::reader {
 namespace {
 
 bool overlaps_query(const MissingRange& range, const ChainQuery& query) {
+  // If the clock was set back within the range, its times do not bound it.
+  if (range.start_us > range.end_us && (query.after_seq != 0 || query.up_to_seq)) {
+    return range.last_seq > query.after_seq &&
+           (!query.up_to_seq || range.first_seq <= *query.up_to_seq);
+  }
   // A time within a gap corresponds to the last commit before the gap.
   const bool ends_by_time = range.is_gap && query.until_us;
   return range.last_seq > query.after_seq &&

@@ -189,9 +189,9 @@ Result<ObjectId> resolve_revision(const Repository& repository, const Revision& 
     VXS_TRY(check_recorded(repository, *head, revision.seq));
   }
   const bool is_time = revision.kind == Revision::Kind::kTime;
-  auto found =
-      is_time ? locate_time(repository, revision.from_us, revision.to_us).map(&TimePosition::commit)
-              : find_state(repository, *head, revision.seq);
+  TimePosition position;
+  if (is_time) position = VXS_TRY(locate_time(repository, revision.from_us, revision.to_us));
+  auto found = is_time ? position.commit() : find_state(repository, *head, revision.seq);
   const std::string name =
       is_time ? format_local_time(revision.from_us) : fmt::format("#{}", revision.seq);
   // The states at both ends of an expired range still exist.
@@ -199,11 +199,16 @@ Result<ObjectId> resolve_revision(const Repository& repository, const Revision& 
                           ? ChainQuery{.since_us = revision.to_us + 1, .until_us = revision.from_us}
                           : ChainQuery{.after_seq = revision.seq, .up_to_seq = revision.seq};
   // Timestamps may be out of order, so only a range that directly follows the commit counts.
-  if (is_time && found && !found->is_null()) {
-    inside.after_seq = VXS_TRY(read_commit_head(repository, *found)).seq;
+  if (!position.candidates.empty()) {
+    inside.after_seq = position.candidates.front().seq;
     inside.up_to_seq = inside.after_seq + 1;
   }
   VXS_TRY(check_retained(repository, *head, inside, name));
+  if (position.candidates.size() > 1) {
+    // An ambiguous time may be in any missing range next to the misdated commits.
+    const auto [oldest, newest] = std::ranges::minmax(position.candidates, {}, &CommitHead::seq);
+    inside = {.after_seq = oldest.seq, .up_to_seq = newest.seq + 1};
+  }
   if (is_time) VXS_TRY(report_gaps(repository, *head, inside));
   if (!found || !found->is_null()) return found;
   const auto oldest = VXS_TRY(find_oldest(repository, *head));

@@ -270,11 +270,17 @@ class Timeline {
     });
     std::vector<Position> found;
     for (Position i = size() - 1; i >= 0; --i) {
-      if (time(i) > time_us || !(is_doubtful || is_misdated(i))) continue;
+      if (time(i) > time_us) continue;
       const bool passes = i + 1 < size() && time(i + 1) > time_us;
+      constexpr std::int64_t kMaxIdleUs = 3000 * kSecondUs;
+      // The clock was already running before the first commit that shows its error.
+      if (passes && is_misdated(i + 1) && time(i + 1) - time_us <= kMaxIdleUs) {
+        found.push_back(i);
+        continue;
+      }
+      if (!is_doubtful && !is_misdated(i)) continue;
       const bool ends_error = is_misdated(i) && (i + 1 == size() || !is_misdated(i + 1));
       // A clock can also jump from one wrong time to another.
-      constexpr std::int64_t kMaxIdleUs = 3000 * kSecondUs;
       const bool is_near = time_us - time(i) <= kClockToleranceUs;
       const bool is_within = passes && !ends_error && time(i + 1) - time(i) <= kMaxIdleUs;
       if (is_within || (passes && is_doubtful) || (is_near && (passes || ends_error)))
