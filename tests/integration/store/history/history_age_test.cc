@@ -232,6 +232,15 @@ TEST_F(QuietHostTest, CorrectionEndsTheWaitAndFutureDatesExpireOnTime) {
   EXPECT_FALSE(holds_round(2));
 }
 
+TEST_F(QuietHostTest, Bug_WrongDateThatHasSincePassedDoesNotDelayExpiry) {
+  set_max_age(30);
+  step_clock(20 * kDay);
+  run_round();
+  step_clock(-20 * kDay);
+  idle_days(31);
+  EXPECT_FALSE(holds_round(2));
+}
+
 TEST_F(QuietHostTest, CorrectedClockThatWasBelievedDoesNotShortenTheLimit) {
   set_max_age(30);
   step_clock(10 * kDay);
