@@ -26,12 +26,13 @@ class RetentionTest(unittest.TestCase):
         return self.host.git("log", "--grep=^Request: .* /week", "--format=%H").count("\n")
 
     def expect_weeks(self, count):
-        self.host.wait_for(lambda _: not any(epoch["expiring"] for epoch in self.epochs()), "epochs expire")
+        self.host.wait_for(lambda _: self.is_within_limits(), "epochs expire")
         self.host.vxs("pin", "rm", "none", check=False)  # Waits for the writer to finish.
         self.assertEqual(self.weeks(), count)
 
-    def epochs(self):
-        return json.loads(self.host.vxs("--json", "status", "--history").stdout)["epochs"]
+    def is_within_limits(self):
+        result = self.host.vxs("--json", "status", "--history", check=False)  # It can fail during an expiry.
+        return result.returncode == 0 and not any(epoch["expiring"] for epoch in json.loads(result.stdout)["epochs"])
 
     def status(self):
         return " ".join(self.host.vxs("status", "--all", check=False).stdout.split())
