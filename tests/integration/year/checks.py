@@ -100,6 +100,24 @@ class Checks:
         assert not missing or NAMES_GAP.search(result.stdout + result.stderr), \
             f"the log from {since} to {until} names no gap for {missing[0]}: {result.stdout}{result.stderr}"
 
+    def missing_periods(self):
+        """Each absent change must be listed, with a cause that the record confirms."""
+        absent = [each for each in self.record.changes if not each.commit]
+        periods = json.loads(self.host.vxs("status", "--history", "--json").stdout).get("missing", [])
+        for change in absent:
+            causes = {each["cause"] for each in periods if each["first_seq"] <= change.seq <= each["last_seq"]}
+            assert causes & {change.unrecorded, *change.deletable}, f"status lists {causes} for {change}"
+
+    def preview(self, text, changes):
+        """A redaction must delete exactly those of `changes` that are in the periods that it has listed."""
+        periods = re.findall(r"([\d-]{10} [\d:]{8}) to ([\d-]{10} [\d:]{8}|now)", text)
+        for change in changes:
+            sent, answered = (timestamp(time)[:19].replace("T", " ") for time in (change.sent, change.answered))
+            if not change.commit:
+                assert any(start <= answered and sent <= end for start, end in periods), f"{text} omits {change}"
+            elif not self.record.may_be_ambiguous(change):
+                assert not any(start < sent and answered < end for start, end in periods), f"{text} lists {change}"
+
     def pins(self):
         for name, change in self.record.pins.items():
             if not change.deletable:

@@ -23,7 +23,7 @@ class Change:
     time: int  # `answered` without the error of the clock
     bytes_before: int  # Record.bytes
     unrecorded: str | None  # why the change may never reach the history
-    deletable: str | None = None  # why the rule no longer protects it
+    deletable: set = dataclasses.field(default_factory=set)  # why the rule no longer protects it
     commit: str | None = None  # as of the latest audit
     delayed_until: int = 0  # the end of the outage during which it waited in the journal
 
@@ -44,18 +44,18 @@ class Record:
         """Ends the protection of the changes that are beyond a limit."""
         room = USABLE_SHARE * self.max_size - EPOCH_BYTES * len(self.pins)
         for change in self.changes:
-            if change.deletable or change in self.pins.values():
+            if change in self.pins.values():
                 continue
-            if self.max_age and now - change.time > self.max_age - (change.answered - change.sent):
-                change.deletable = "max-age"
-            elif self.bytes - change.bytes_before > room:
-                change.deletable = "max-size"
+            if self.max_age and now - change.time > self.max_age:
+                change.deletable.add("max_age")
+            if self.bytes - change.bytes_before > room:
+                change.deletable.add("max_size")
 
     def allow_loss(self, time, cause):
         """Ends the protection of the changes that may share an epoch with one at `time`."""
         for change in self.changes:
             if abs(change.time - time) <= EPOCH_SPAN:
-                change.deletable = cause
+                change.deletable.add(cause)
 
     def audit(self, commits):
         """Checks the rule. `commits` maps the value of each change in the history to its commit."""

@@ -102,7 +102,7 @@ class Year:
         self.values.clear()
         self.host.advance(3 * MINUTE)
         self.host.boot()
-        if self.outage == "low disk space":
+        if self.outage == "low_disk_space":
             self.host.wait_for(lambda status: status["history_state"] == "suspended", "the history pauses")
 
     def set_limits(self, days, mib):
@@ -133,16 +133,18 @@ class Year:
             assert f"value-of-{name}" not in self.host.git("log", "--all", "--format=%B"), "the secret remains"
 
         def redact():
+            self.audit()
+            protected = self.record.protected()
             self.record.allow_loss(time, "redaction")
-            self.host.vxs("redact", "--yes", f"/year/{name}")
-            self.audit(check)
+            preview = self.host.vxs("redact", "--yes", f"/year/{name}").stdout
+            self.audit(check, lambda: self.checks.preview(preview, protected))
         return redact
 
     @contextlib.contextmanager
     def full_disk(self):
         """Another program fills the disk, slowly enough that deleting history would make room."""
         self.audit()
-        self.outage = "low disk space"
+        self.outage = "low_disk_space"
         size = self.checks.size()
         for free in (KEEP_FREE + size, KEEP_FREE - size // 4, KEEP_FREE - size // 2, MIB):
             self.host.set_free_space(free)
@@ -247,7 +249,7 @@ class Year:
         first = self.change()
         self.settle()
         os.kill(self.host.status()["history_pid"], signal.SIGSTOP)
-        self.outage = "power cut"
+        self.outage = "unclean_shutdown"
         self.change()
         self.host.cut_power()
         self.outage = None
@@ -273,6 +275,14 @@ class Year:
     @event
     def clock_behind(self):
         self.wrong_clock(-self.random.choice([3, 45, 400, 9000]) * DAY)
+
+    @event
+    def hole_after_wrong_clock(self):
+        self.wrong_clock(self.random.choice([-400, 400]) * DAY)
+        change = self.change()
+        self.leak_secret()()
+        last = self.change()
+        self.audit(lambda: self.checks.queries(change), lambda: self.checks.log(change, last))
 
     @event
     def repeated_hour(self):
@@ -355,7 +365,6 @@ class Year:
         self.settle()
         self.host.vxs("fsck", "--repair", check=False)
         self.audit()
-        assert "damage" in self.host.vxs("status", "--history", check=False).stdout, "the damage is not listed"
         assert self.checks.problems() & {"history-damaged", "history-gap"}, "damage raises no alert"
 
     @event
@@ -384,7 +393,8 @@ class Year:
         samples += [each for each in recent if each.unrecorded][:count]
         first, last = sorted(self.sampler.sample(changes, 2), key=changes.index)
         self.audit(*(lambda each=each: self.checks.queries(each) for each in samples),
-                   lambda: self.checks.log(first, last), self.checks.pins, self.checks.git_follows)
+                   lambda: self.checks.log(first, last), self.checks.pins, self.checks.git_follows,
+                   self.checks.missing_periods)
 
     def upgrade(self):
         """Ages the host with the old release, and live-updates it to this build."""
@@ -428,7 +438,7 @@ class Year:
         self.audit(self.checks.fsck, lambda: self.checks.log(changes[0], changes[-1]))
         crash = CRASH.search(self.host.log())
         assert not crash, crash[0]
-        print(" ", dict(collections.Counter("kept" if each.commit else each.unrecorded or each.deletable
+        print(" ", dict(collections.Counter("kept" if each.commit else each.unrecorded or min(each.deletable)
                                             for each in changes)))
 
 
