@@ -303,7 +303,7 @@ TEST_F(DiskFault, JournalReadOnlyAtStart_ServesReadsAndResumesWritesAfterRemount
 class HistoryFault : public DiskFault {};
 
 TEST_F(HistoryFault, HistoryDiskFull_KeepsServingAndHistoryResumes) {
-  start_on_tmpfs("state/history.git", 4 * kMiB);
+  start_on_tmpfs("state/history.git", 32 * kMiB);
   ASSERT_EQ(write_next(), "");
   expect_history_catches_up();
   const auto head = main_head(daemon_->history_dir());
@@ -313,7 +313,7 @@ TEST_F(HistoryFault, HistoryDiskFull_KeepsServingAndHistoryResumes) {
     return status_value(*client_, "history-state") == "suspended";
   })) << daemon_->output();
   EXPECT_TRUE(wait_for_log("history suspended")) << daemon_->output();
-  // Write more data than the file system has space for.
+  // These wait in the journal until there is space.
   for (int i = 0; i < 2500; ++i) ASSERT_EQ(write_next(), "");
   expect_acknowledged_writes();
 

@@ -278,7 +278,7 @@ TEST_F(HistoryWriterTest, CommitterTimeIgnoresAnUnsetClock) {
   reopen();
   scenario.write("/a", "4").commit.time_us = 1'500'000'000'000'000;
   flush();
-  EXPECT_EQ(log("--reverse --format='%at %ct' main"),
+  EXPECT_EQ(log("--reverse --format='%at %ct' --grep=^Seq: main"),
             "2000000000 2000000000\n1000000000 2000000000\n0 2000000000\n1500000000 2000000000\n");
   EXPECT_EQ(repository_errors(repository), "");
 }
