@@ -19,9 +19,9 @@
 #include "daemon/history/lag_meter.hh"
 #include "daemon/history/protocol/snapshot.hh"
 #include "daemon/loop/event_loop.hh"
-#include "store/history/format/loss_cause.hh"
 #include "store/journal/journal.hh"
 #include "store/journal/writer/overflow_env.hh"
+#include "store/state/loss_cause.hh"
 
 namespace vxs::daemon::history {
 

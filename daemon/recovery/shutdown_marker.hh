@@ -9,7 +9,7 @@
 #include "protocol/ids.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
-#include "store/history/format/loss_cause.hh"
+#include "store/state/loss_cause.hh"
 
 namespace vxs::daemon {
 

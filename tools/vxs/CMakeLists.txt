@@ -17,6 +17,7 @@ vxs_library(vxs_tool
     output/display.cc
     output/errors.cc
     output/json.cc
+    output/missing_json.cc
     output/output.cc
     output/pager.cc
     output/permission.cc

@@ -13,8 +13,8 @@
 #include "daemon/history/follower/daemon_link.hh"
 #include "store/base/keep_free.hh"
 #include "store/base/result.hh"
-#include "store/history/format/loss_cause.hh"
 #include "store/history/writer/history_options.hh"
+#include "store/state/loss_cause.hh"
 
 namespace vxs::store {
 class HistoryWriter;

@@ -10,7 +10,7 @@
 #include "store/base/env.hh"
 #include "store/history/format/age_clock.hh"
 #include "store/history/format/epochs.hh"
-#include "store/history/format/loss_cause.hh"
+#include "store/state/loss_cause.hh"
 
 namespace vxs::store {
 

@@ -14,7 +14,7 @@
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
 #include "store/history/format/epochs.hh"
-#include "store/history/format/loss_cause.hh"
+#include "store/state/loss_cause.hh"
 
 namespace vxs::store {
 

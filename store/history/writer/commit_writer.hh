@@ -14,7 +14,6 @@
 #include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/domain_file.hh"
-#include "store/history/format/loss_cause.hh"
 #include "store/history/format/message_builder.hh"
 #include "store/history/format/redaction.hh"
 #include "store/history/git/object_store.hh"
@@ -31,6 +30,7 @@
 #include "store/history/writer/squash_policy.hh"
 #include "store/history/writer/watch_log_writer.hh"
 #include "store/history/writer/watch_recorder.hh"
+#include "store/state/loss_cause.hh"
 #include "store/state/record.hh"
 #include "store/tree/tree.hh"
 

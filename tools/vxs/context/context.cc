@@ -14,8 +14,8 @@
 #include "store/xen/paths.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/ha_member.hh"
-#include "tools/vxs/context/missing.hh"
 #include "tools/vxs/output/json.hh"
+#include "tools/vxs/output/missing_json.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "store/base/plural.hh"
-#include "tools/vxs/output/json.hh"
+#include "tools/vxs/output/missing_json.hh"
 
 namespace vxs::tools {
 namespace {
@@ -24,21 +24,6 @@ std::vector<std::string> describe_ranges(std::span<const reader::MissingRange> r
 }
 
 }  // namespace
-
-std::string missing_json_line(const reader::MissingRange& range) {
-  Json causes = Json::array();
-  for (const store::LossCause cause : range.causes())
-    causes.push_back(snake_case(loss_info(cause).name));
-  const Json json{
-      {"first_seq", range.start_us ? Json(range.first_seq) : Json()},
-      {"last_seq", range.last_seq},
-      {"start_time", range.start_us ? Json(reader::format_utc_time(*range.start_us)) : Json()},
-      {"end_time", reader::format_utc_time(range.end_us)},
-      {"is_gap", range.is_gap},
-      {"causes", causes},
-      {"reason", range.reason()}};
-  return json_line(range.has_expired() ? "expired" : "missing", json);
-}
 
 void note_missing(Context& context, std::span<const reader::MissingRange> ranges) {
   if (!context.json()) {

@@ -10,9 +10,6 @@
 
 namespace vxs::tools {
 
-/// Returns the JSON object for `range`, as one line.
-[[nodiscard]] std::string missing_json_line(const reader::MissingRange& range);
-
 /// Prints notes on stderr or, with --json, one object per range. Call it after the results.
 void note_missing(Context& context, std::span<const reader::MissingRange> ranges);
 
