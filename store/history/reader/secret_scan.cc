@@ -268,6 +268,10 @@ Result<Exposure> SecretScanner::scan(const Epoch& epoch) {
   if (epoch.is_adopted || epoch.is_set_aside) return Exposure::kUnreadable;
   Exposure& exposure = results_[epoch.number];
   auto result = scan_new_packs(epoch, exposure);
+  if (!result) {
+    clean_tree_ = {};  // It may be from another epoch, which has since been deleted.
+    result = scan_new_packs(epoch, exposure);
+  }
   // The daemon may be publishing a pack, or replacing it with a merged one.
   for (int i = 1; i < kMaxAttempts && !result && result.error().code == ENOENT; ++i) {
     std::this_thread::sleep_for(kPause);

@@ -153,7 +153,12 @@ class Redactor {
 
   Result<void> verify() {
     VXS_TRY(scan());
-    if (affected_.empty()) return scanner_.check_no_stray_files();
+    if (affected_.empty()) {
+      if (scanner_.check_no_stray_files()) return {};
+      // An epoch may be expiring. The daemon completes that before it runs another command.
+      VXS_TRY(run_epoch_command(location_, "drop", {}));
+      return scanner_.check_no_stray_files();
+    }
     return io_error(fmt::format("epoch {} remains ({})", affected_[0].usage.epoch.number,
                                 affected_[0].reason()));
   }
