@@ -7,6 +7,7 @@
 #include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/transaction_steps.hh"
+#include "store/history/reader/boundary.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/path_trace.hh"
@@ -242,6 +243,26 @@ Result<Seq> last_record_at(const Repository& repository, const TimePosition& pos
   return seq;
 }
 
+/// Reports the missing ranges in which the end of `filter` may lie, if a clock error keeps them out
+/// of the filter's own range.
+Result<void> report_missing_at_end(const Repository& repository, const TimePosition& position,
+                                   const LogFilter& filter) {
+  const auto& candidates = position.candidates;
+  if (candidates.empty() || candidates.front().time_us >= position.time_us) return {};
+  const ObjectId head = VXS_TRY(repository.main_head());
+  ChainQuery query{.after_seq = candidates.front().seq,
+                   .up_to_seq = std::ranges::max(candidates, {}, &CommitHead::seq).seq + 1};
+  const auto ranges = VXS_TRY(find_missing(repository, head, query));
+  query.up_to_seq = filter.up_to_seq;
+  query.until_us = filter.until_us;
+  const auto selected = VXS_TRY(find_missing(repository, head, query));
+  for (const MissingRange& range : ranges) {
+    if (std::ranges::count(selected, range.last_seq, &MissingRange::last_seq) == 0)
+      repository.report_gap(range);
+  }
+  return {};
+}
+
 }  // namespace
 
 Result<void> resolve_since(const Repository& repository, LogFilter& filter) {
@@ -260,10 +281,11 @@ Result<void> select_until(const Repository& repository, std::int64_t from_us, st
   filter.until_us = to_us;
   if (!repository.main_head()) return {};  // The caller may wait for the first commit.
   const TimePosition position = VXS_TRY(locate_time(repository, from_us, to_us));
-  if (position.is_ordered()) return {};
-  filter.up_to_seq = VXS_TRY(last_record_at(repository, position, to_us));
+  if (position.is_ordered() && position.candidates.size() <= 1) return {};
+  if (!position.is_ordered())
+    filter.up_to_seq = VXS_TRY(last_record_at(repository, position, to_us));
   if (position.has_later_before) filter.until_us.reset();
-  return {};
+  return report_missing_at_end(repository, position, filter);
 }
 
 Result<void> walk_log(const Repository& repository, const ObjectId& head, const LogFilter& filter,

@@ -278,11 +278,13 @@ class Year:
 
     @event
     def hole_after_wrong_clock(self):
+        first = self.change()
         self.wrong_clock(self.random.choice([-400, 400]) * DAY)
         change = self.change()
         self.leak_secret()()
         last = self.change()
-        self.audit(lambda: self.checks.queries(change), lambda: self.checks.log(change, last))
+        self.audit(lambda: self.checks.queries(change), lambda: self.checks.log(first, change),
+                   lambda: self.checks.log(change, last))
 
     @event
     def repeated_hour(self):
