@@ -8,7 +8,7 @@ from simulated_host import DAY, HOUR, MIB
 # longest time by which a change may outlive max-age.
 EPOCH_SPAN = 7 * DAY + HOUR
 EPOCH_BYTES = 4 * MIB  # at the highest max-size in this test
-# The part of max-size that must hold values. The rest is for compaction, metadata and one epoch.
+# The part of max-size that must hold bulk writes. The rest is for compaction, other changes and one epoch.
 USABLE_SHARE = 0.7
 
 
@@ -36,7 +36,7 @@ class Record:
     def __init__(self):
         self.changes = []
         self.pins = {}  # name: Change
-        self.bytes = 0  # of all incompressible values so far
+        self.bytes = 0  # an upper estimate of the space for all bulk writes so far
         self.max_age = self.max_size = 0
         self.upgraded_at = 0  # Earlier changes are in the long epochs of 0.3.0.
 

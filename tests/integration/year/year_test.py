@@ -62,6 +62,7 @@ class Year:
 
     def write_noise(self, client, path, size):
         """Uses enough nodes that a squashed commit keeps every value."""
+        self.record.bytes += 2 * size  # with the commits and trees
         for number in range(size // 2000):
             client.call(Type.WRITE, f"{path}/{number % 64}", self.random.randbytes(2000).decode("latin-1"))
         client.call(Type.RM, path)
@@ -196,17 +197,19 @@ class Year:
     def runaway_script(self):
         """Reaches max-size, except in a quick run."""
         self.set_limits(self.record.max_age // DAY, 96)
-        for _ in range(quick_or_full(1, self.random.randint(60, 90))):
-            self.record.bytes += MIB
+        first = self.change()
+        for _ in range(quick_or_full(1, self.random.randint(40, 60))):
             self.write_noise(self.host.client, "/year/noise", MIB)
             self.work(1, HOUR)
-        self.audit()
-        self.set_limits(self.record.max_age // DAY, 64)
+        for mib in (96, 64):
+            self.set_limits(self.record.max_age // DAY, mib)
+            self.await_expiry()
+            size = self.checks.size()
+            assert first.commit or size > mib * MIB * 2 // 3, f"only {size} bytes remain of {mib} MiB"
 
     @event
     def guest_over_quota(self):
         guest = self.host.start_vm("chatty")
-        self.record.bytes += MIB // 2
         self.write_noise(guest, "data/noise", MIB // 2)
         self.host.wait_for(lambda status: guest.domid in status["history_over_quota_domains"]["domids"],
                            "the guest is over its quota")

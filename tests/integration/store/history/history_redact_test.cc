@@ -1,4 +1,5 @@
 // Tests the removal of leaked secrets from the history.
+#include "store/history/reader/secret_scan.hh"
 #include "tests/integration/store/history/epoch_fixture.hh"
 
 namespace vxs::history_test {
@@ -51,6 +52,15 @@ TEST_F(HistoryRedactTest, RemovesValueOfEveryKindOfNode) {
   expect_removed("/", "/", "hunter2");
   const std::string name(300, 'n');
   expect_removed("/long/**", "/long/" + name + '/' + name, "hunter2\n\xff");
+}
+
+TEST_F(HistoryRedactTest, Bug_ExpiryDuringAScanDoesNotLookLikeDamage) {
+  run_epochs(2);
+  const std::string rule = "/**/absent";
+  store::reader::SecretScanner scanner(repository, store::Redaction({rule}));
+  EXPECT_EQ(scanner.scan(epochs().at(1)).value(), store::reader::Exposure::kNone);
+  require(writer->drop_epochs(ended_epochs()));
+  EXPECT_EQ(scanner.scan(epochs().back()).value(), store::reader::Exposure::kNone);
 }
 
 TEST_F(HistoryRedactTest, RemovesCredentialsWithinValues) {
