@@ -230,6 +230,8 @@ Result<EpochBoundary> EpochSet::copy_heads(const BranchHeads& heads) {
 }
 
 Result<void> EpochSet::start_next(const EpochBoundary& boundary) {
+  // A killed writer may have updated a branch without making that durable.
+  VXS_TRY(files_.sync_directory(files_.path() + "/refs/heads"));
   Epoch next{.number = current().number + 1, .start = boundary};
   // Any other commit describes a change, so its copy must expire too.
   if (!is_epoch_marker(boundary.heads[kMainBranch]))
