@@ -41,7 +41,7 @@ class Year:
         self.clock_error = 0
         self.outage = None  # why the history is not being written
         self.checked = 0  # the number of changes at the previous checkpoint
-        host.configure(keep_free=f"{KEEP_FREE // MIB}MiB", guest_burst="256KiB")
+        host.configure(keep_free=f"{KEEP_FREE // MIB}MiB")
         self.set_limits(days=0, mib=96)
 
     # Steps
@@ -77,6 +77,13 @@ class Year:
         # The margin covers the time that passes while the test waits for the daemon.
         self.record.apply_limits(self.now() + HOUR)
 
+    def end_outage(self):
+        self.outage = None
+        self.settle()
+        for change in self.record.changes:
+            if change.unrecorded:
+                change.delayed_until = self.now()
+
     def idle(self, duration):
         self.settle()
         self.host.advance(duration)
@@ -95,10 +102,13 @@ class Year:
         self.values.clear()
         self.host.advance(3 * MINUTE)
         self.host.boot()
+        if self.outage == "low disk space":
+            self.host.wait_for(lambda status: status["history_state"] == "suspended", "the history pauses")
 
     def set_limits(self, days, mib):
         self.record.max_age, self.record.max_size = days * DAY, mib * MIB
-        self.host.configure(max_age=f"{days}d" if days else "0", max_size=f"{mib}MiB")
+        self.host.configure(max_age=f"{days}d" if days else "0", max_size=f"{mib}MiB",
+                            guest_burst="256KiB" if mib > 64 else "128KiB")
 
     def set_clock_error(self, error, at_boot=False):
         self.settle()
@@ -145,8 +155,7 @@ class Year:
         lag = self.host.status()["history_lag_records"]
         assert lag < 1000, f"the history claims to be {lag} records behind"
         self.host.set_free_space(DISK_SIZE)
-        self.outage = None
-        self.settle()
+        self.end_outage()
 
     def await_expiry(self):
         """REQUIRES: a day of uptime since the last jump of the clock."""
@@ -184,6 +193,7 @@ class Year:
     @event
     def runaway_script(self):
         """Reaches max-size, except in a quick run."""
+        self.set_limits(self.record.max_age // DAY, 96)
         for _ in range(quick_or_full(1, self.random.randint(60, 90))):
             self.record.bytes += MIB
             self.write_noise(self.host.client, "/year/noise", MIB)
@@ -196,7 +206,8 @@ class Year:
         guest = self.host.start_vm("chatty")
         self.record.bytes += MIB // 2
         self.write_noise(guest, "data/noise", MIB // 2)
-        self.host.wait_for(lambda status: guest.domid in status["history_over_quota_domains"], "it is over quota")
+        self.host.wait_for(lambda status: guest.domid in status["history_over_quota_domains"]["domids"],
+                           "the guest is over its quota")
         self.change()
         guest.call(Type.WRITE, "data/deferred", "x" * 2000)
         change = self.change()
@@ -355,8 +366,7 @@ class Year:
         self.work(2, DAY)
         self.random.choice([self.reboot, self.overrun_journal])()
         self.host.configure(enabled=True)
-        self.outage = None
-        self.settle()
+        self.end_outage()
         raised = {code for code in self.checks.problems() - problems if code.startswith("history-")}
         assert not raised, f"a deliberate gap raises {raised}"
 
@@ -367,6 +377,7 @@ class Year:
         self.idle(DAY + HOUR)
         self.change()
         self.await_expiry()
+        assert 0 not in self.host.status()["history_over_quota_domains"]["domids"], "dom0 has a history quota"
         changes, count = self.record.changes, quick_or_full(1, 3)
         recent, self.checked = changes[self.checked:], len(changes)
         samples = self.sampler.choices(recent, k=count) + self.sampler.choices(changes, k=count)
