@@ -258,9 +258,11 @@ class InstanceFinder {
       // records.
       const Seq seq = commit.message.newest_seq();
       if (seq <= instance.from_seq) return false;
-      if ((commit.is_boundary() || commit.message.gap || commit.message.is_reset()) &&
-          !instance_exists({repository_, commit.tree}, instance).value_or(true))
-        instance.to_seq = seq;
+      if (is_ended_by_snapshot(instance, commit)) {
+        const bool has_successor =
+            creation_seq({repository_, commit.tree}, instance.domid).value_or(0) != 0;
+        instance.to_seq = has_successor ? seq - 1 : seq;
+      }
       if (std::ranges::any_of(parse_requests(commit).requests, is_removal))
         instance.to_seq = commit.seq();
       return true;
@@ -270,6 +272,17 @@ class InstanceFinder {
   }
 
  private:
+  [[nodiscard]] bool is_ended_by_snapshot(const DomainInstance& instance,
+                                          const HistoryCommit& commit) const {
+    if (!commit.is_boundary() && !commit.message.gap && !commit.message.is_reset()) return false;
+    const TreeView tree(repository_, commit.tree);
+    if (!instance_exists(tree, instance).value_or(true)) return true;
+    // 0.3.0 kept the creation keys across a reboot within a gap.
+    return !spec_.name.empty() && !spec_.matches_name_in(tree, instance.domid) &&
+           !has_uuid(commit.tree, instance.domid) &&
+           ends_all_domains(repository_, commit).value_or(false);
+  }
+
   /// Whether the requested UUID is the domain's handle, its temporary UUID or that of its VM.
   [[nodiscard]] bool has_uuid(const ObjectId& root, DomId domid) const {
     if (spec_.uuid.empty()) return false;

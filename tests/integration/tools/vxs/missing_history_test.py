@@ -136,6 +136,8 @@ class Causes(HostTest):
         self.assertEqual([(vm["vm"], vm["domid"]) for vm in self.objects("vms")[:-1]], [("db", 1), ("web", 1)])
         self.host.write("/local/domain/1/data/later", 1)
         self.assertNotIn("data/later", self.text("log", "--vm", "web"))
+        for name in ("web", "db"):
+            self.assertEqual(self.objects("why", name)[0]["vm"], name)
 
     def test_repository_removed_while_the_host_is_off(self):
         self.host.shut_down()
