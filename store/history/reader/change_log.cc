@@ -253,8 +253,8 @@ Result<void> report_missing_at_end(const Repository& repository, const TimePosit
   ChainQuery query{.after_seq = candidates.front().seq,
                    .up_to_seq = std::ranges::max(candidates, {}, &CommitHead::seq).seq + 1};
   const auto ranges = VXS_TRY(find_missing(repository, head, query));
-  query.up_to_seq = filter.up_to_seq;
-  query.until_us = filter.until_us;
+  query = {
+      .after_seq = filter.after_seq, .up_to_seq = filter.up_to_seq, .until_us = filter.until_us};
   const auto selected = VXS_TRY(find_missing(repository, head, query));
   for (const MissingRange& range : ranges) {
     if (std::ranges::count(selected, range.last_seq, &MissingRange::last_seq) == 0)

@@ -121,7 +121,7 @@ class Year:
             self.boot()
 
     def need_max_age(self):
-        self.set_limits(self.record.max_age // DAY or 30, self.record.max_size // MIB)
+        self.set_limits(self.record.max_age // DAY or self.random.choice([30, 120, 300]), self.record.max_size // MIB)
 
     def leak_secret(self):
         """Writes a short-lived secret, and returns a function that redacts it."""
@@ -333,7 +333,7 @@ class Year:
 
     @event
     def new_limits(self):
-        self.set_limits(self.random.choice([0, 10, 30, 30, 90, 200]), self.random.choice([64, 96]))
+        self.set_limits(self.random.choice([0, 0, 10, 30, 90, 200]), self.random.choice([64, 96]))
 
     @event
     def redaction(self):
