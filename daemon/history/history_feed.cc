@@ -25,6 +25,10 @@ std::function<history::Snapshot()> snapshot_source(Server& server,
   };
 }
 
+bool is_suspended(const history::HistoryProcess& process) {
+  return process.status().state == history::HistoryProcess::State::kSuspended;
+}
+
 }  // namespace
 
 HistoryFeed::HistoryFeed(Dependencies deps, std::optional<history::HistoryStartInfo> start,
@@ -79,8 +83,7 @@ void HistoryFeed::stop(std::chrono::milliseconds timeout, const std::function<vo
 store::LossCause HistoryFeed::gap_cause() const {
   using enum store::LossCause;
   if (!process_) return config_.history_enabled ? kUnknown : kDisabled;
-  return process_->status().state == history::HistoryProcess::State::kSuspended ? kLowDiskSpace
-                                                                                : kUnknown;
+  return is_suspended(*process_) ? kLowDiskSpace : kUnknown;
 }
 
 ControlResult HistoryFeed::handle_command(ControlArgs args) {
@@ -99,10 +102,17 @@ void HistoryFeed::relieve_backlog() {
   if (!process_->is_progressing()) server_.accounts().trim_history_backlog(journal_.last_seq());
   // Guests may be waiting for journal space, which is freed only once the history has the records.
   if (server_.accounts().journal_space_low()) process_->publish_soon();
+  // Nobody must wait for the records of a suspended history, even if no checkpoint is due. The
+  // journal may also be on the same full disk.
+  if (is_suspended(*process_) &&
+      (journal_.bytes() > config_.journal_max_bytes / 2 || server_.has_space_waiters() ||
+       journal_.failing() || overflow_.bytes() != 0))
+    journal_.history_done(journal_.durable_seq());
 }
 
 void HistoryFeed::release_checkpointed_records(Seq seq) {
   if (!process_) return journal_.history_done(seq);
+  if (is_suspended(*process_)) return relieve_backlog();
   // A lagging history must never make writes fail, so records that it has not consumed in time are
   // discarded and become a single gap commit. The threshold for discarding is higher while the
   // history is making progress, because guests are then throttled to wait for it and only other
@@ -110,10 +120,7 @@ void HistoryFeed::release_checkpointed_records(Seq seq) {
   const std::uint64_t max_bytes = config_.journal_max_bytes;
   const bool low_on_space =
       journal_.bytes() > (process_->is_progressing() ? max_bytes / 8 * 7 : max_bytes / 2);
-  if (process_->status().state == history::HistoryProcess::State::kSuspended) {
-    // The journal may be on the same full disk.
-    if (low_on_space || journal_.failing() || overflow_.bytes() != 0) journal_.history_done(seq);
-  } else if (low_on_space && process_->durable_seq() < seq) {
+  if (low_on_space && process_->durable_seq() < seq) {
     spdlog::error(
         "history is lagging (at #{} of #{}) and the journal is close to journal-max-size: "
         "discarding records up to #{}; the history will show a gap commit",

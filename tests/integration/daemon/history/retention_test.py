@@ -5,6 +5,7 @@ import os
 import unittest
 
 from simulated_host import DAY, DISK_SIZE, DISK_TOTAL, MIB, SimulatedHost
+from wire_client import Type
 
 
 class RetentionTest(unittest.TestCase):
@@ -65,6 +66,20 @@ class RetentionTest(unittest.TestCase):
         self.expect_weeks(3)
         self.host.configure(max_size="64MiB")
         self.expect_weeks(2)
+
+    def test_a_guest_does_not_wait_for_the_records_of_a_suspended_history(self):
+        self.host.shut_down()
+        (self.host.dir / "config").write_text('journal-max-size = "4MiB"\n')
+        self.host.boot()
+        guest = self.host.start_vm("writer")
+        self.host.sync()
+        self.suspend()
+        for _ in range(290):  # Less than half of the journal, but too much for the transaction to fit.
+            self.host.write("/fill", os.urandom(2000).hex())
+        transaction = int(guest.call(Type.TRANSACTION_START))
+        for i in range(900):
+            guest.call(Type.WRITE, f"data/{i}", "x" * 2000, transaction=transaction)
+        guest.call(Type.TRANSACTION_END, "T", transaction=transaction)
 
     def test_status_reports_a_limit_that_cannot_fit(self):
         self.host.sync()
