@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <bit>
 #include <cerrno>
 #include <set>
 #include <span>
@@ -36,8 +37,10 @@ constexpr std::chrono::milliseconds kRetryPause = 2s;
 constexpr std::chrono::milliseconds kAggregateCheckInterval = 10s;
 /// Opening a writer verifies packs, which is too expensive to repeat after every kRetryPause.
 constexpr std::chrono::milliseconds kSuspendedRetryPause = 60s;
-/// Enough for the list of epochs and, on most hosts, a copy of the tree.
-constexpr std::uint64_t kSpareFileBytes = 1U << 20U;
+constexpr std::uint64_t kMinSpareFileBytes = 1U << 20U;
+/// A small node needs more space in Git than in memory: an object, a pack index entry, a tree
+/// entry and a line in .meta.
+constexpr std::uint64_t kGitBytesPerHeapByte = 2;
 /// Two full packs, so that the history makes progress when it resumes.
 constexpr std::uint64_t kResumeMarginBytes = 4U << 20U;
 /// Further repairs without a successful write count as a failure.
@@ -331,9 +334,6 @@ void Follower::clear_failure() {
 
 std::uint64_t Follower::space_shortfall() {
   const DiskSpace space = env_->space(options_.repository);
-  // A small node needs more space in Git than in memory: an object, a pack index entry, a tree
-  // entry and a line in .meta.
-  constexpr std::uint64_t kGitBytesPerHeapByte = 2;
   const std::uint64_t tree = daemon_.state().tree_bytes() * kGitBytesPerHeapByte;
   const std::uint64_t reserved = keep_free_env_.min_free_bytes(space);
   const std::uint64_t usable = space.total - std::min(space.total, reserved);
@@ -345,14 +345,23 @@ std::uint64_t Follower::space_shortfall() {
 
 std::string Follower::spare_file() const { return options_.repository + '/' + store::kSpareFile; }
 
+std::uint64_t Follower::wanted_spare_bytes() const {
+  const std::uint64_t tree = std::bit_ceil(daemon_.state().tree_bytes() * kGitBytesPerHeapByte);
+  return std::max(kMinSpareFileBytes,
+                  options_.max_size == 0 ? tree : std::min(tree, options_.max_size / 32));
+}
+
 void Follower::create_spare_file() {
-  if (task_.follow().in_memory() || env_->exists(spare_file())) return;
+  spare_bytes_ = wanted_spare_bytes();
+  const bool exists = env_->exists(spare_file());
+  if (task_.follow().in_memory() || (exists && awaits_space_)) return;
   const DiskSpace space = env_->space(options_.repository);
-  const std::uint64_t bytes = std::min({kSpareFileBytes, space.total / 64, space.free});
+  const std::uint64_t bytes = std::min({spare_bytes_, space.total / 64, space.free});
   // During a suspension, take back whatever is left of it before another program does.
   if (bytes == 0 || (!awaits_space_ && bytes == space.free)) return;
-  const auto file = env_->create_file(spare_file());
-  if (file && !(*file)->preallocate(bytes)) (void)env_->remove_file(spare_file());
+  const auto file = exists ? env_->open_file(spare_file(), true) : env_->create_file(spare_file());
+  if (!file || (*file)->size().value_or(0) >= bytes) return;
+  if (!(*file)->preallocate(bytes) && !exists) (void)env_->remove_file(spare_file());
 }
 
 Result<void> Follower::maintain_suspended(std::unique_ptr<store::HistoryWriter>& writer) {
@@ -381,7 +390,12 @@ bool Follower::wait_for_space() {
       }
       create_spare_file();
       if (!result && result.error().code != store::HistoryWriter::kNeedsRepair) {
-        if (has_command()) finish_command(result);
+        if (has_command()) {
+          finish_command(result);
+        } else if (retry_at == Clock::time_point() && progress_.durable_seq() != 0) {
+          daemon_.log(pb::Log::LEVEL_WARNING,
+                      "history: cannot apply max-size and max-age yet: " + result.error().text());
+        }
         retry_at = Clock::now() + kSuspendedRetryPause;
       }
     }
@@ -594,6 +608,7 @@ bool Follower::run_writer() {
 bool Follower::publish(store::HistoryWriter& writer) {
   if (const auto result = writer.publish(); !result) return fail(result.error());
   clear_failure();
+  if (wanted_spare_bytes() > spare_bytes_) create_spare_file();
   report_progress(writer);
   return true;
 }

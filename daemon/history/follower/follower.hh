@@ -118,6 +118,8 @@ class Follower {
   void suspend(std::uint64_t shortfall);
   /// Creates the file whose removal makes room for deleting history from a completely full disk.
   void create_spare_file();
+  /// Enough for a copy of the tree, without which the current epoch cannot be deleted.
+  [[nodiscard]] std::uint64_t wanted_spare_bytes() const;
   [[nodiscard]] std::string spare_file() const;
 
   /// Applies the daemon's updates. If there is none, waits up to `timeout` for one.
@@ -156,6 +158,7 @@ class Follower {
   /// The journal's last durable record when the latest suspension ended.
   Seq suspended_until_seq_ = 0;
   std::optional<Snapshot> aggregate_snapshot_;  ///< See recover_lost_aggregate().
+  std::uint64_t spare_bytes_ = 0;  ///< The size that create_spare_file() last aimed for.
 };
 
 }  // namespace vxs::daemon::history

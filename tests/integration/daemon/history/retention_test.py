@@ -81,6 +81,12 @@ class RetentionTest(unittest.TestCase):
             guest.call(Type.WRITE, f"data/{i}", "x" * 2000, transaction=transaction)
         guest.call(Type.TRANSACTION_END, "T", transaction=transaction)
 
+    def test_the_spare_file_has_room_for_a_copy_of_the_tree(self):
+        for i in range(512):
+            self.host.write(f"/large/{i}", os.urandom(2000).hex())
+        self.host.sync()
+        self.assertGreater((self.host.history / "vxenstored/spare").stat().st_size, 2 * MIB)
+
     def test_status_reports_a_limit_that_cannot_fit(self):
         self.host.sync()
         self.host.set_free_space(500 * MIB)
