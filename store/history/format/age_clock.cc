@@ -7,6 +7,7 @@
 
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
+#include "store/history/format/clock.hh"
 #include "store/history/git/repository_files.hh"
 
 namespace vxs::store {
@@ -20,7 +21,7 @@ constexpr std::int64_t kMaxClockStepUs = AgeClock::kDayUs + AgeClock::kTolerance
 }  // namespace
 
 AgeClock::AgeClock(std::int64_t system_us)
-    : last_{.system_us = std::max(system_us, kEarliestUs), .boot_id = "-"} {}
+    : last_{.system_us = std::max(system_us, kEarliestSetClockUs), .boot_id = "-"} {}
 
 Result<std::optional<AgeClock>> AgeClock::read(RepositoryFiles& files) {
   const std::string text = VXS_TRY(files.read_verified_state(kAgeClockFile));

@@ -23,8 +23,6 @@ class AgeClock {
   static constexpr std::int64_t kDayUs = 86'400 * kSecondUs;
   /// Smaller differences between clocks are ignored.
   static constexpr std::int64_t kToleranceUs = 60 * kSecondUs;
-  /// The start of 2020. An earlier time comes from a clock that has not been set.
-  static constexpr std::int64_t kEarliestUs = 1'577'836'800 * kSecondUs;
 
   struct Reading {
     std::int64_t system_us = 0;  ///< Since the Unix epoch.

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "store/base/time_text.hh"
+#include "store/history/format/clock.hh"
 #include "store/history/format/damage_report.hh"
 #include "store/history/format/pin_names.hh"
 #include "store/history/git/pack_file.hh"
@@ -171,7 +172,7 @@ const EpochUsage* find_older_data(const HistoryUsage& usage, const RetentionLimi
   for (const EpochUsage& each : usage.epochs) {
     const std::int64_t first_us = each.first_change_us();
     const std::int64_t last_us = each.last_change_us();
-    if (each.pins.empty() && first_us >= AgeClock::kEarliestUs && first_us < cutoff_us &&
+    if (each.pins.empty() && first_us >= kEarliestSetClockUs && first_us < cutoff_us &&
         last_us >= cutoff_us && last_us - first_us > rules.span_us() + AgeClock::kToleranceUs)
       return &each;
   }

@@ -9,6 +9,7 @@
 #include "protocol/escape.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/time_text.hh"
+#include "store/history/format/clock.hh"
 #include "store/history/format/pin_names.hh"
 
 namespace vxs::store {
@@ -117,7 +118,7 @@ bool Retention::is_epoch_old(std::int64_t time_us) const noexcept {
   if (rules_.is_over(epochs_.current(), clock_.now_us())) return true;
   // The changes' own dates divide a backlog, and separate the periods of a wrong clock.
   const std::int64_t oldest_us = epochs_.current().dates.oldest_us;
-  return oldest_us >= AgeClock::kEarliestUs &&
+  return oldest_us >= kEarliestSetClockUs &&
          (std::min(time_us, clock_.system_us()) - oldest_us >= rules_.span_us() ||
           oldest_us - std::max(time_us, clock_.system_us()) > AgeClock::kDayUs);
 }
