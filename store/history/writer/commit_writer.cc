@@ -581,6 +581,7 @@ Result<void> CommitWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t 
   // This boot's start record, which normally sets the boot ID, may have been skipped.
   const std::string previous_boot_id = branches_.boot_id();
   branches_.use_own_boot_id();
+  if (previous_boot_id != branches_.boot_id()) quota_.retire_all(time_us);
   watches.keeps_connections &= previous_boot_id == branches_.boot_id();
   if (gap_from != 0 && gap_hides_reset(reason, branches_.boot_id(), previous_boot_id))
     VXS_TRY(clear_shadow());
@@ -637,6 +638,7 @@ Result<void> CommitWriter::add_reset(const StartRecord& start, Seq from, LossCau
   aggregate_.clear();
   vm_names_.clear();
   VXS_TRY(clear_shadow());
+  quota_.retire_all(start.time_us);
   watches_.add_reset(start.seq, start.time_us);
   const auto root = VXS_TRY(flush_with_watches());
   std::string reason(kRebootReason);

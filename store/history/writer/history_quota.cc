@@ -190,6 +190,10 @@ void HistoryQuota::track_lifecycle(const StateRecord& record) {
   budgets_.insert_or_assign(discovered->domid, budget);
 }
 
+void HistoryQuota::retire_all(std::int64_t time_us) {
+  while (!budgets_.empty()) retire_domain(budgets_.begin()->first, time_us);
+}
+
 void HistoryQuota::retire_domain(DomId domid, std::int64_t time_us) {
   const auto it = budgets_.find(domid);
   if (it == budgets_.end()) return;

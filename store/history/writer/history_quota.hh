@@ -75,6 +75,8 @@ class HistoryQuota {
   /// Tracks domain creation and destruction, so that a guest keeps its balance across a reboot. A
   /// rebooted guest has a new domid but the same Xen domain handle (UUID).
   void track_lifecycle(const StateRecord& record);
+  /// Ends all domains, for which a host reboot leaves no records.
+  void retire_all(std::int64_t time_us);
 
   /// Returns the guests that exceeded their quota since the last call. Each guest is reported only
   /// once.

@@ -2,10 +2,12 @@
 """Tests how the daemon and vxs report each way in which a period can be missing from the history."""
 
 import json
+import os
 import shutil
 import unittest
 
 from simulated_host import DAY, DISK_SIZE, HOUR, MINUTE, SECOND, SimulatedHost, run
+from wire_client import Type
 
 
 class HostTest(unittest.TestCase):
@@ -73,6 +75,16 @@ class Reset(HostTest):
         self.assertIn("create /early", self.host.git("log", "--format=%s"))
         for answer in self.answers():
             self.assertNotRegex(answer, "missing|gap")
+
+    def test_reboot_ends_the_quota_problem(self):
+        self.host.configure(guest_burst="1M")
+        for number in range(1500):
+            self.host.guests[0].call(Type.WRITE, f"data/{number % 500}", os.urandom(950).hex())
+        self.host.sync()
+        self.assertIn('{problem="history-quota-exceeded"} 1', self.text("metrics"))
+        self.reboot()
+        self.host.sync()
+        self.assertIn('{problem="history-quota-exceeded"} 0', self.text("metrics"))
 
     def test_power_cut(self):
         self.host.cut_power()
