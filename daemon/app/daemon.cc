@@ -377,7 +377,9 @@ void Daemon::shut_down() {
   }
   // This comes last, because the state directory may not be responding.
   const store::LossCause gap_cause = history_->gap_cause();
-  if (is_history_complete ||
+  // The next boot must not expect to find a history that was in memory.
+  const bool is_on_disk = resources_.config.history_storage == config::HistoryStorage::kDisk;
+  if ((is_history_complete && is_on_disk) ||
       (gap_cause != store::LossCause::kUnknown && !resources_.files.is_state_directory_hung())) {
     const ShutdownMarker marker{.last_seq = is_history_complete ? journal().last_seq() : 0,
                                 .boot_id = boot_id(),

@@ -173,6 +173,13 @@ class Causes(HostTest):
         self.boot()
         self.expect("replaced", alert=True)
 
+    def test_change_of_storage_raises_no_alert(self):
+        for storage in ("memory", "memory", "disk"):
+            self.host.shut_down()
+            self.host.configure(storage=storage)
+            self.boot()
+            self.expect(alert=False)
+
     def test_expiry(self):
         self.host.configure(max_age="1d")
         self.host.sync()
