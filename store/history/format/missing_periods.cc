@@ -13,7 +13,7 @@
 namespace vxs::store {
 namespace {
 
-/// Each line is "CAUSE FIRST LAST START END RECORDED".
+/// Each line is "CAUSE FIRST LAST START END RECORDED [BOOT_ID]".
 constexpr std::string_view kMissingFile = "missing";
 /// Written by 0.3.0: "END FIRST LAST REASON".
 constexpr std::string_view kLastGapFile = "last-gap";
@@ -78,7 +78,7 @@ std::vector<MissingPeriod> read_missing_periods(RepositoryFiles& files) {
   for (std::string_view line : split_lines(text)) {
     periods.push_back({parse_loss_cause(consume_until(line, ' ')), consume_seq_word(line),
                        consume_seq_word(line), consume_time_word(line), consume_time_word(line),
-                       consume_time_word(line)});
+                       consume_time_word(line), std::string(consume_until(line, ' '))});
   }
   for (const Epoch& epoch : read_epochs(files).value_or(std::vector<Epoch>())) {
     if (epoch.is_set_aside)
@@ -101,8 +101,9 @@ Result<void> record_missing_periods(RepositoryFiles& files, std::span<const Miss
   for (const MissingPeriod& period : added) add_missing_period(periods, period);
   std::string text;
   for (const MissingPeriod& period : periods) {
-    text += fmt::format("{} {} {} {} {} {}\n", loss_info(period.cause).name, period.first,
-                        period.last, period.start_us, period.end_us, period.recorded_us);
+    text += fmt::format("{} {} {} {} {} {}{}\n", loss_info(period.cause).name, period.first,
+                        period.last, period.start_us, period.end_us, period.recorded_us,
+                        period.boot_id.empty() ? "" : ' ' + period.boot_id);
   }
   VXS_TRY(files.write_state(kMissingFile, text));
   return files.remove(fmt::format("vxenstored/{}", kLastGapFile));

@@ -27,6 +27,7 @@ struct MissingPeriod {
   Seq first = 0, last = 0;  ///< Inclusive. Both are 0 if the numbering has restarted since.
   std::int64_t start_us = 0, end_us = 0;
   std::int64_t recorded_us = 0;  ///< For a gap, when the history continued.
+  std::string boot_id{};         ///< The boot in which it continued, if known.
 
   /// REQUIRES: the epoch has ended. If it has no records, `first` is greater than `last`.
   [[nodiscard]] static MissingPeriod of(const Epoch& epoch, LossCause cause);

@@ -6,8 +6,10 @@
 #include <utility>
 
 #include "store/base/time_text.hh"
+#include "store/history/format/clock.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/reader/revision.hh"
+#include "store/history/reader/timeline.hh"
 #include "store/state/seq_jump.hh"
 
 namespace vxs::store::reader {
@@ -199,18 +201,27 @@ Result<std::vector<MissingRange>> find_missing(const Repository& repository, con
   const auto is_root = [](const CommitKey& key) {
     return key.kind == CommitKey::Kind::kSubtree && key.text == "/";
   };
-  VXS_TRY(walk_index_parts(repository, head,
-                           [&](const IndexPart& part, std::size_t, const CommitIdLookup& id_of) {
-                             const auto found = part.find(is_root, prune_all_but_root);
-                             for (const auto& match : found.matches)
-                               candidates.push_back(id_of(match.commit));
-                             return part.oldest_seq() > query.after_seq &&
-                                    part.committer_time() >= query.since_us.value_or(0) / kSecondUs;
-                           }));
+  VXS_TRY(walk_index_parts(
+      repository, head, [&](const IndexPart& part, std::size_t, const CommitIdLookup& id_of) {
+        const auto found = part.find(is_root, prune_all_but_root);
+        for (const auto& match : found.matches) candidates.push_back(id_of(match.commit));
+        const bool is_clock_behind =
+            part.committer_time() > part.newest_us() / kSecondUs + kClockToleranceUs / kSecondUs;
+        return part.oldest_seq() > query.after_seq &&
+               (is_clock_behind || part.committer_time() >= query.since_us.value_or(0) / kSecondUs);
+      }));
+  std::optional<std::vector<MisdatedRange>> misdated;
   for (const ObjectId& id : candidates) {
     const HistoryCommit commit = VXS_TRY(read_commit(repository, id));
     auto gap = VXS_TRY(find_gap_before(repository, commit));
-    if (gap && overlaps_query(*gap, query)) ranges.push_back(*std::move(gap));
+    if (!gap) continue;
+    // A host often boots with a wrong clock after a power cut.
+    MissingRange corrected = *gap;
+    if (query.since_us) {
+      if (!misdated) misdated = VXS_TRY(find_misdated(repository, *query.since_us));
+      corrected.end_us = corrected_time(*misdated, commit.seq(), gap->end_us);
+    }
+    if (overlaps_query(corrected, query)) ranges.push_back(*std::move(gap));
   }
   std::ranges::stable_sort(ranges, std::greater<>(), &MissingRange::last_seq);
   return ranges;

@@ -353,6 +353,12 @@ Result<std::vector<MisdatedRange>> find_misdated(const Repository& repository,
   return timeline.misdated();
 }
 
+std::int64_t corrected_time(const std::vector<MisdatedRange>& ranges, Seq seq,
+                            std::int64_t time_us) {
+  const auto range = std::ranges::lower_bound(ranges, seq, {}, &MisdatedRange::last_seq);
+  return range != ranges.end() && range->first_seq <= seq ? range->time_us : time_us;
+}
+
 Result<std::int64_t> time_reached(const Repository& repository, CommitHead commit) {
   const std::int64_t committed_us = git_date_us(commit.committer_time);
   if (is_unset_clock(commit.time_us, committed_us)) return committed_us;

@@ -50,6 +50,9 @@ struct MisdatedRange {
 /// Returns the ranges in order. Those before `since_us` may be missing. Errors: kNotFound, kIo.
 [[nodiscard]] Result<std::vector<MisdatedRange>> find_misdated(const Repository& repository,
                                                                std::int64_t since_us);
+/// Returns the time of the range that contains `seq`, or `time_us` if there is none.
+[[nodiscard]] std::int64_t corrected_time(const std::vector<MisdatedRange>& ranges, Seq seq,
+                                          std::int64_t time_us);
 
 /// Returns the time that the history had reached with `commit`. That is later than its timestamp if
 /// 0.3.0 backdated it for an over-quota guest, or if the clock had lost its setting. Errors: kIo.

@@ -577,10 +577,10 @@ Result<void> CommitWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t 
   if (seq <= branches_.last_seq() && !branches_.head().tree.is_null()) return {};
   VXS_TRY(prepare_shadow());
   VXS_TRY(flush_squash());
-  if (gap_from != 0) VXS_TRY(record_gap(cause_of_reason(reason), gap_from, gap_to, time_us));
   // This boot's start record, which normally sets the boot ID, may have been skipped.
   const std::string previous_boot_id = branches_.boot_id();
   branches_.use_own_boot_id();
+  if (gap_from != 0) VXS_TRY(record_gap(cause_of_reason(reason), gap_from, gap_to, time_us));
   if (previous_boot_id != branches_.boot_id()) quota_.retire_all(time_us);
   watches.keeps_connections &= previous_boot_id == branches_.boot_id();
   if (gap_from != 0 && gap_hides_reset(reason, branches_.boot_id(), previous_boot_id))
@@ -611,8 +611,8 @@ Result<void> CommitWriter::record_gap(LossCause cause, Seq first, Seq last, std:
   // After a pause, this can be long after the end of the gap.
   const std::int64_t now_us =
       std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
-  return record_missing_periods(files_,
-                                std::array{MissingPeriod{cause, first, last, 0, end_us, now_us}});
+  return record_missing_periods(files_, std::array{MissingPeriod{cause, first, last, 0, end_us,
+                                                                 now_us, branches_.boot_id()}});
 }
 
 Result<void> CommitWriter::add_gap(Seq seq, std::int64_t time_us, std::string_view reason) {

@@ -247,9 +247,11 @@ class VmLister {
       print_error("note: the input is " + vm.scope);
     print_headings(vm);
     const diagnosis::Stamp& start = vm.created_at;
-    std::string duration =
-        format_elapsed((vm.ended_at ? vm.ended_at->time_us : vm.until_us) - start.time_us);
+    const std::int64_t elapsed_us =
+        (vm.ended_at ? vm.ended_at->time_us : vm.until_us) - start.time_us;
+    std::string duration = format_elapsed(elapsed_us);
     if (start.is_inferred) duration = vm.has_times ? '>' + duration : "-";
+    if (elapsed_us < 0) duration = "-";  // The clock was set back.
     std::string state = escape_line_breaks(diagnosis.describe_state());
     const diagnosis::Finding* const cause = diagnosis.cause();
     if (cause != nullptr && cause->device.empty() && !vm.has_crashed() && !vm.awaits_migration)

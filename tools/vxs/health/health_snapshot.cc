@@ -3,12 +3,14 @@
 #include <fmt/format.h>
 
 #include <chrono>
+#include <ctime>
 #include <filesystem>
 #include <memory>
 
 #include "daemon/client/query/queries.hh"
 #include "daemon/config/quota.hh"
 #include "daemon/process/file_system_probe.hh"
+#include "daemon/process/host_info.hh"
 #include "store/base/result.hh"
 #include "store/state/seq_jump.hh"
 #include "tools/vxs/context/daemon_state.hh"
@@ -48,6 +50,15 @@ void read_replicator(HealthSnapshot& health) {
   if (!replicator || !health.daemon || !health.daemon->seq || !replicator->lag_seconds) return;
   const Seq daemon_seq = health.daemon->seq.value_or(0), etcd_seq = replicator->seq.value_or(0);
   replicator->lag_records = store::seq_distance(etcd_seq, daemon_seq).records;
+}
+
+/// Keeps the alert for a gap if the clock was wrong at boot, and has been corrected since.
+void correct_gap_time(store::MissingPeriod& gap, std::int64_t now_us) {
+  timespec uptime{};
+  if (gap.boot_id != process::boot_id() || ::clock_gettime(CLOCK_BOOTTIME, &uptime) != 0) return;
+  const std::int64_t boot_us = now_us - uptime.tv_sec * kSecondUs;
+  if (gap.recorded_us < boot_us || gap.recorded_us > now_us + kRecentWindowUs)
+    gap.recorded_us = boot_us;
 }
 
 void correct_history_lag(client::Status& daemon) {
@@ -164,6 +175,7 @@ void inspect_history_files(HealthSnapshot& health) {
     if (loss_info(period.cause).kind == store::LossKind::kUnexpectedGap)
       health.history_gap = period;
   }
+  if (health.history_gap) correct_gap_time(*health.history_gap, health.time_us);
   if (auto reach = HistoryReach::measure(health.location)) health.history_reach = *std::move(reach);
 }
 

@@ -180,6 +180,28 @@ class Causes(HostTest):
             self.boot()
             self.expect(alert=False)
 
+    def test_power_cut_with_a_wrong_clock_at_boot(self):
+        causes = []
+        for error in (-3000 * DAY, -40 * DAY, 400 * DAY):
+            self.host.cut_power()
+            self.host.advance(2 * HOUR)
+            self.host.step_clock(error)
+            self.boot()
+            self.host.sync()
+            self.host.step_clock(-error)
+            self.host.write("/a", 2)
+            causes.append("unclean_shutdown")
+            self.expect(*causes, alert=True)
+            queries = [("log", "/a", "--since", "1h"), ("why", "--since", "1h")]
+            for query in queries:
+                self.assertIn("may be missing after", self.text(*query), (error, query))
+            self.host.advance(2 * HOUR)
+            self.host.write("/a", 3)
+            self.expect(*causes, alert=False)
+            for query in queries:
+                self.assertNotIn("missing", self.text(*query), (error, query))
+        self.assertNotRegex(self.text("vms"), r" -\d")
+
     def test_expiry(self):
         self.host.configure(max_age="1d")
         self.host.sync()
