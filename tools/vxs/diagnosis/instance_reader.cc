@@ -13,12 +13,14 @@
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
+#include "store/history/format/clock.hh"
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/history_source.hh"
 #include "store/history/format/meta_file.hh"
 #include "store/history/reader/boundary.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/requests.hh"
+#include "store/history/reader/timeline.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/vm.hh"
 #include "store/xen/paths.hh"
@@ -80,8 +82,16 @@ class InstanceReader {
       age_ = next.key();
       VXS_TRY(read_commit(next.mapped()));
     }
-    if (!history_.records.empty())
-      history_.until_us = std::max(history_.until_us, history_.records.back().stamp.time_us);
+    if (!history_.records.empty()) {
+      const Stamp& last = history_.records.back().stamp;
+      if (!is_finished_ && !location_.end_commit && store::is_set_back(last.time_us, now_us)) {
+        // The clock was ahead. Count the time since its correction, or a wait would never end.
+        const auto misdated = VXS_TRY(reader::find_misdated(repository_, now_us));
+        history_.until_us +=
+            last.time_us - reader::corrected_time(misdated, last.seq, last.time_us);
+      }
+      history_.until_us = std::max(history_.until_us, last.time_us);
+    }
     instance_.history = std::move(history_);
     return std::move(instance_);
   }

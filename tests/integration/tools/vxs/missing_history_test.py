@@ -202,6 +202,16 @@ class Causes(HostTest):
                 self.assertNotIn("missing", self.text(*query), (error, query))
         self.assertNotRegex(self.text("vms"), r" -\d")
 
+    def test_start_times_out_although_the_clock_was_ahead(self):
+        self.host.step_clock(400 * DAY)
+        self.host.start_vm("stuck", connects=False)
+        self.host.sync()
+        self.host.step_clock(-400 * DAY)
+        self.host.write("/a", 2)
+        self.host.sync()
+        self.host.advance(HOUR)
+        self.assertIn("failed to start", self.text("why", "stuck"))
+
     def test_expiry(self):
         self.host.configure(max_age="1d")
         self.host.sync()
