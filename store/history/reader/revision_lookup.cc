@@ -295,6 +295,7 @@ Result<ObjectId> find_seq(const Repository& repository, Seq seq) {
       VXS_TRY(check_retained(repository, branch, exactly, fmt::format("#{}", seq)));
     }
     VXS_TRY(check_recorded(repository, *head, seq));
+    VXS_TRY(report_gaps(repository, *head, exactly));
     return not_found(
         fmt::format("cannot find a commit for #{}: it did not change any node, or was not recorded",
                     seq),

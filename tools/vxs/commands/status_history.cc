@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <utility>
 
 #include "store/base/byte_size.hh"
 #include "store/base/duration.hh"
@@ -174,7 +175,10 @@ Result<void> print_history_status(Context& context) {
   const auto location = VXS_TRY(context.source.location());
   const auto repository = VXS_TRY(open_history(context));
   const auto missing = VXS_TRY(reader::list_missing_periods(repository));
-  const auto reach = VXS_TRY(HistoryReach::measure(location));
+  auto measured = HistoryReach::measure(location);
+  // A clone has no list of epochs, but the notes of other commands refer to these rows.
+  if (!measured && !context.json()) write_missing_periods(context.out, missing);
+  const auto reach = VXS_TRY(std::move(measured));
   const auto preview = preview_limits(reach, location, repository);
   if (context.json()) {
     Json json = retention_json(reach, location, preview);

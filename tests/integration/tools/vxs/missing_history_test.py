@@ -92,6 +92,9 @@ class Reset(HostTest):
         self.expect("unclean_shutdown", alert=True)
         for answer in self.answers():
             self.assertIn("may be missing", answer)
+        self.assertIn("may be missing", self.text("show", "1000"))
+        run("git", "clone", "--mirror", f"file://{self.host.history}", self.host.dir / "clone")
+        self.assertIn("no clean shutdown", self.text("-R", self.host.dir / "clone", "status", "--history"))
         self.assertNotIn("Missing-Changes", self.host.git("log"))
         self.host.advance(HOUR)
         self.expect("unclean_shutdown", alert=False)
