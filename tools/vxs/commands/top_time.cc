@@ -108,11 +108,7 @@ Result<std::vector<ActivityInterval>> count_unordered(const reader::Repository& 
   constexpr auto kTime = &store::IndexPart::Stamp::time_us;
   const auto misdated =
       VXS_TRY(reader::find_misdated(repository, std::ranges::min(stamps, {}, kTime).time_us));
-  for (auto& [seq, time_us] : stamps) {
-    const auto range =
-        std::ranges::lower_bound(misdated, seq, {}, &reader::MisdatedRange::last_seq);
-    if (range != misdated.end() && range->first_seq <= seq) time_us = range->time_us;
-  }
+  for (auto& [seq, time_us] : stamps) time_us = reader::corrected_time(misdated, seq, time_us);
   const auto [first, last] = std::ranges::minmax(stamps, {}, kTime);
   auto intervals = make_intervals(filter, first.time_us, last.time_us, count);
   count_stamps(stamps, intervals);

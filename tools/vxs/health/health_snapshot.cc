@@ -16,6 +16,7 @@
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/history_sync.hh"
+#include "tools/vxs/health/problems.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
@@ -55,7 +56,7 @@ void read_replicator(HealthSnapshot& health) {
 /// Keeps the alert for a gap if the clock was wrong at boot, and has been corrected since.
 void correct_gap_time(store::MissingPeriod& gap, std::int64_t now_us) {
   timespec uptime{};
-  if (gap.boot_id != process::boot_id() || ::clock_gettime(CLOCK_BOOTTIME, &uptime) != 0) return;
+  if (gap.boot_id != daemon::boot_id() || ::clock_gettime(CLOCK_BOOTTIME, &uptime) != 0) return;
   const std::int64_t boot_us = now_us - uptime.tv_sec * kSecondUs;
   if (gap.recorded_us < boot_us || gap.recorded_us > now_us + kRecentWindowUs)
     gap.recorded_us = boot_us;
