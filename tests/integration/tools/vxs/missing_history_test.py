@@ -2,10 +2,12 @@
 """Tests how the daemon and vxs report each way in which a period can be missing from the history."""
 
 import json
+import os
 import shutil
 import unittest
 
 from simulated_host import DAY, DISK_SIZE, HOUR, MINUTE, SECOND, SimulatedHost, run
+from wire_client import Type
 
 
 class HostTest(unittest.TestCase):
@@ -74,12 +76,25 @@ class Reset(HostTest):
         for answer in self.answers():
             self.assertNotRegex(answer, "missing|gap")
 
+    def test_reboot_ends_the_quota_problem(self):
+        self.host.configure(guest_burst="1M")
+        for number in range(1500):
+            self.host.guests[0].call(Type.WRITE, f"data/{number % 500}", os.urandom(950).hex())
+        self.host.sync()
+        self.assertIn('{problem="history-quota-exceeded"} 1', self.text("metrics"))
+        self.reboot()
+        self.host.sync()
+        self.assertIn('{problem="history-quota-exceeded"} 0', self.text("metrics"))
+
     def test_power_cut(self):
         self.host.cut_power()
         self.boot()
         self.expect("unclean_shutdown", alert=True)
         for answer in self.answers():
             self.assertIn("may be missing", answer)
+        self.assertIn("may be missing", self.text("show", "1000"))
+        run("git", "clone", "--mirror", f"file://{self.host.history}", self.host.dir / "clone")
+        self.assertIn("no clean shutdown", self.text("-R", self.host.dir / "clone", "status", "--history"))
         self.assertNotIn("Missing-Changes", self.host.git("log"))
         self.host.advance(HOUR)
         self.expect("unclean_shutdown", alert=False)
@@ -162,6 +177,45 @@ class Causes(HostTest):
         (self.host.state / "copy").rename(self.host.history)
         self.boot()
         self.expect("replaced", alert=True)
+
+    def test_change_of_storage_raises_no_alert(self):
+        for storage in ("memory", "memory", "disk"):
+            self.host.shut_down()
+            self.host.configure(storage=storage)
+            self.boot()
+            self.expect(alert=False)
+
+    def test_power_cut_with_a_wrong_clock_at_boot(self):
+        causes = []
+        for error in (-3000 * DAY, -40 * DAY, 400 * DAY):
+            self.host.cut_power()
+            self.host.advance(2 * HOUR)
+            self.host.step_clock(error)
+            self.boot()
+            self.host.sync()
+            self.host.step_clock(-error)
+            self.host.write("/a", 2)
+            causes.append("unclean_shutdown")
+            self.expect(*causes, alert=True)
+            queries = [("log", "/a", "--since", "1h"), ("why", "--since", "1h")]
+            for query in queries:
+                self.assertIn("may be missing after", self.text(*query), (error, query))
+            self.host.advance(2 * HOUR)
+            self.host.write("/a", 3)
+            self.expect(*causes, alert=False)
+            for query in queries:
+                self.assertNotIn("missing", self.text(*query), (error, query))
+        self.assertNotRegex(self.text("vms"), r" -\d")
+
+    def test_start_times_out_although_the_clock_was_ahead(self):
+        self.host.step_clock(400 * DAY)
+        self.host.start_vm("stuck", connects=False)
+        self.host.sync()
+        self.host.step_clock(-400 * DAY)
+        self.host.write("/a", 2)
+        self.host.sync()
+        self.host.advance(HOUR)
+        self.assertIn("failed to start", self.text("why", "stuck"))
 
     def test_expiry(self):
         self.host.configure(max_age="1d")
