@@ -115,7 +115,7 @@ std::optional<IndexPart> IndexPart::parse(std::string_view bytes,
   const std::string_view without_ids = bytes.substr(0, bytes.size() - part.ids_.size());
   if (be32(bytes, kChecksumOffset) != crc32c(0, without_ids.substr(kParentOffset)))
     return std::nullopt;
-  part.committer_time_ = zigzag_decode(time);
+  part.latest_time_ = zigzag_decode(time);
   part.earliest_us_ = zigzag_decode(earliest);
   part.count_ = count;
   return part;

@@ -42,7 +42,7 @@ class IndexPart {
   /// The parent of the oldest commit, or null if it has none.
   [[nodiscard]] const ObjectId& parent() const noexcept { return parent_; }
   /// The latest committer date up to the newest commit, in seconds; see ParsedCommit::latest_time.
-  [[nodiscard]] std::int64_t committer_time() const noexcept { return committer_time_; }
+  [[nodiscard]] std::int64_t latest_time() const noexcept { return latest_time_; }
   [[nodiscard]] Seq newest_seq() const noexcept { return newest_seq_; }
   [[nodiscard]] Seq oldest_seq() const noexcept { return oldest_seq_; }
   /// The earliest time of any commit, which need not be that of the oldest commit.
@@ -86,7 +86,7 @@ class IndexPart {
   mutable std::optional<bool> ids_valid_;  ///< nullopt until verify_ids() is called
   ObjectId parent_;
   Seq newest_seq_ = 0, oldest_seq_ = 0;
-  std::int64_t committer_time_ = 0, earliest_us_ = 0;
+  std::int64_t latest_time_ = 0, earliest_us_ = 0;
 };
 
 /// Builds a part from consecutive commits. They may be added newest first or oldest first, but the

@@ -131,7 +131,7 @@ Result<std::vector<MissingRange>> find_removed(const Repository& repository, con
                            [&](const IndexPart& part, std::size_t, const CommitIdLookup& id_of) {
                              if (part.size() == 1) candidates.push_back(id_of(0));
                              return part.oldest_seq() > query.after_seq &&
-                                    part.committer_time() >= query.since_us.value_or(0) / kSecondUs;
+                                    part.latest_time() >= query.since_us.value_or(0) / kSecondUs;
                            }));
   for (const ObjectId& id : candidates) {
     const CommitHead commit = VXS_TRY(read_commit_head(repository, id));
@@ -206,9 +206,9 @@ Result<std::vector<MissingRange>> find_missing(const Repository& repository, con
         const auto found = part.find(is_root, prune_all_but_root);
         for (const auto& match : found.matches) candidates.push_back(id_of(match.commit));
         const bool is_clock_behind =
-            part.committer_time() > part.newest_us() / kSecondUs + kClockToleranceUs / kSecondUs;
+            part.latest_time() > part.newest_us() / kSecondUs + kClockToleranceUs / kSecondUs;
         return part.oldest_seq() > query.after_seq &&
-               (is_clock_behind || part.committer_time() >= query.since_us.value_or(0) / kSecondUs);
+               (is_clock_behind || part.latest_time() >= query.since_us.value_or(0) / kSecondUs);
       }));
   std::optional<std::vector<MisdatedRange>> misdated;
   for (const ObjectId& id : candidates) {

@@ -321,7 +321,7 @@ Result<void> walk_chain(
       return true;
     }
     if (visit_oldest && !std::exchange(visit_oldest, {})()) return false;
-    if (is_before_range(part.newest_seq(), part.committer_time())) return false;
+    if (is_before_range(part.newest_seq(), part.latest_time())) return false;
     return CommitSelector(part, first, query).for_each(id_of, visit_commit);
   };
   const auto done = walk_index_parts(repository, newest, visit_part);

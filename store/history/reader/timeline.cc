@@ -95,7 +95,7 @@ class Timeline {
   struct Source {
     IndexPart part;
     CommitIdLookup id_of;
-    [[nodiscard]] std::int64_t latest_us() const { return git_date_us(part.committer_time()); }
+    [[nodiscard]] std::int64_t latest_us() const { return git_date_us(part.latest_time()); }
   };
   /// The commits on both sides of a period in which the clock was wrong.
   struct Excursion {

@@ -61,7 +61,7 @@ Result<std::deque<ActivityPart>> parts_in_range(const reader::Repository& reposi
         part.size() == 1 ? reader::read_commit_head(repository, id_of(0)) : reader::CommitHead{};
     if (!only_commit || !only_commit->is_boundary) parts.push_back({part, first});
     return part.oldest_seq() > filter.after_seq &&
-           part.committer_time() >= filter.since_us.value_or(0) / kSecondUs;
+           part.latest_time() >= filter.since_us.value_or(0) / kSecondUs;
   };
   VXS_TRY(reader::walk_index_parts(repository, head, visit_part));
   while (!parts.empty() && parts.front().stamps(filter).empty()) parts.pop_front();
