@@ -99,6 +99,11 @@ double recent_daily_rate(const HistoryUsage& usage, std::int64_t now_us) {
 
 }  // namespace
 
+std::int64_t HistoryUsage::ages_from_us(const EpochUsage& each) const {
+  const std::int64_t set_back_us = clock.now_us() - clock.system_us();
+  return std::max(each.last_change_us(), each.epoch.dates.last_recorded_us - set_back_us);
+}
+
 Result<HistoryUsage> measure_history(const std::string& path, std::int64_t now_us) {
   const auto env = make_posix_env();
   RepositoryFiles files(*env, path, false);
@@ -171,9 +176,9 @@ const EpochUsage* find_older_data(const HistoryUsage& usage, const RetentionLimi
   const std::int64_t cutoff_us = usage.clock.system_us() - limits.max_age_seconds * kSecondUs;
   for (const EpochUsage& each : usage.epochs) {
     const std::int64_t first_us = each.first_change_us();
-    const std::int64_t last_us = each.last_change_us();
     if (each.pins.empty() && first_us >= kEarliestSetClockUs && first_us < cutoff_us &&
-        last_us >= cutoff_us && last_us - first_us > rules.span_us() + AgeClock::kToleranceUs)
+        usage.ages_from_us(each) >= cutoff_us &&
+        usage.ages_from_us(each) - first_us > rules.span_us() + AgeClock::kToleranceUs)
       return &each;
   }
   return nullptr;

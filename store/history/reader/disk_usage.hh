@@ -39,6 +39,9 @@ struct HistoryUsage {
   AgeClock clock{};  ///< At the time of the measurement, as if any wait were over.
   /// The uptime for which age expiry still waits after a jump of the clock, at most.
   std::int64_t clock_wait_us = 0;
+
+  /// Returns the system time from which max-age counts for an epoch.
+  [[nodiscard]] std::int64_t ages_from_us(const EpochUsage& each) const;
 };
 
 /// Measures the repository at `path` without reading any commit. Errors: kNotFound (it has no list
@@ -68,7 +71,7 @@ struct Projection {
 [[nodiscard]] std::uint64_t missing_space(const HistoryUsage& usage, const RetentionLimits& limits);
 
 /// Returns the oldest unpinned epoch that holds changes beyond max-age because it is longer than
-/// that limit allows, or nullptr.
+/// that limit allows or was recorded late, or nullptr.
 [[nodiscard]] const EpochUsage* find_older_data(const HistoryUsage& usage,
                                                 const RetentionLimits& limits);
 

@@ -75,7 +75,7 @@ Result<Investigator> Investigator::open(const CommonOptions& common,
   const std::int64_t now_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
   const auto at_end = [&] {
     if (is_copy) return Investigator(common, repository, newest, end_us);
-    if (is_current) return Investigator(common, repository, newest, now_us);
+    if (is_current) return Investigator(common, repository, newest, std::max(end_us, now_us));
     repository.report_end(end_us);
     return Investigator(common, repository, newest, end_us);
   };

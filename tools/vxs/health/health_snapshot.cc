@@ -16,7 +16,6 @@
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/history_sync.hh"
-#include "tools/vxs/health/problems.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
@@ -65,9 +64,8 @@ void correct_gap_time(store::MissingPeriod& gap, std::int64_t now_us) {
 void correct_history_lag(client::Status& daemon) {
   auto& lag = daemon.history_lag_records;
   if (lag) lag = store::seq_distance(0, *lag).records;  // 0.3.0 counts skipped numbers.
-  // The daemon could not open the repository, so its end is unknown.
-  if (daemon.history_seq == Seq{0} && daemon.history_state != client::HistoryState::kOk)
-    lag.reset();
+  // The repository has not been opened, so its end is unknown.
+  if (daemon.history_seq == Seq{0}) lag.reset();
 }
 
 /// Two timeouts, for the host's store and an HA store, fit into one scrape.

@@ -23,6 +23,9 @@
 
 namespace vxs::tools {
 
+/// A past event, such as a crash, is a problem for this long after its last occurrence.
+inline constexpr std::int64_t kRecentWindowUs = 3'600'000'000;
+
 /// A domain that has exceeded a quota since the daemon started.
 struct OverQuotaDomain {
   std::uint64_t domid = 0;

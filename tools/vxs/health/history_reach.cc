@@ -58,7 +58,7 @@ std::string HistoryReach::describe_older_data() const {
   return fmt::format(
       "Epoch {} holds changes older than max-age, from {}; it expires after {}",
       older->epoch.number, format_whole_seconds(older->first_change_us()),
-      format_whole_seconds(older->last_change_us() + limits.max_age_seconds * kSecondUs));
+      format_whole_seconds(usage.ages_from_us(*older) + limits.max_age_seconds * kSecondUs));
 }
 
 std::string HistoryReach::format_age() const {

@@ -427,11 +427,11 @@ class ProblemFinder {
     }
     // An epoch of the normal length is no problem, even if max-age was set after its end.
     const reader::EpochUsage* older = reader::find_older_data(reach.usage, reach.limits);
-    if (older != nullptr && older->last_change_us() - older->first_change_us() >
+    if (older != nullptr && reach.usage.ages_from_us(*older) - older->first_change_us() >
                                 store::ExpiryRules::kMaxEpochSpanUs + store::AgeClock::kDayUs) {
       add("history-expiry-delayed", reach.describe_older_data() + '.',
-          "An epoch from version 0.3.0 or from a clone can have any length, and expires with its "
-          "newest change.");
+          "An epoch expires with its last recording. That can be late for one from version 0.3.0, "
+          "from a clone, or from the end of a pause.");
     }
   }
 

@@ -20,9 +20,6 @@ using client::ProblemKind;
 using client::Severity;
 using client::to_string;
 
-/// A past event, such as a crash, is a problem for this long after its last occurrence.
-inline constexpr std::int64_t kRecentWindowUs = 3'600'000'000;
-
 /// One occurrence of a problem.
 struct Problem {
   ProblemKind kind;

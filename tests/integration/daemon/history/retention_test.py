@@ -56,6 +56,7 @@ class RetentionTest(unittest.TestCase):
         self.host.set_free_space(DISK_SIZE)
         self.host.sync()
         self.assertIn("/waiting", self.host.git("log", "--format=%s"))
+        self.assertIn("holds changes older than max-age", self.status())
 
     def test_only_a_lower_limit_deletes_from_a_full_and_shrinking_disk(self):
         self.write_weeks(3, mib=22)
