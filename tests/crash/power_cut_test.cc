@@ -109,7 +109,8 @@ TEST_F(PowerCut, PublishedWritesSurviveReboot) {
     WireClient client(daemon.socket_path());
     const auto write_for = [&](const std::string& root, std::chrono::milliseconds duration) {
       const auto deadline = std::chrono::steady_clock::now() + duration;
-      for (int i = 0; i == 0 || std::chrono::steady_clock::now() < deadline; ++i) {
+      // A fast machine would fill the disk, which pauses the history.
+      for (int i = 0; i == 0 || (i < 1000 && std::chrono::steady_clock::now() < deadline); ++i) {
         const std::string path = root + "/" + std::to_string(cut) + "/" + std::to_string(i % 50);
         ASSERT_EQ(client.call(support::kWrite, zstrings({path}) + std::to_string(i)).error(), "");
       }

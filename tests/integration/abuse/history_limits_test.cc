@@ -217,10 +217,15 @@ TEST_F(HistoryLimits, IdleDaemonDeletesExpiredChanges) {
     const auto env = make_posix_env();
     store::HistoryOptions options;
     options.repository = daemon->history_dir();
+    std::int64_t now = scenario.records().back().commit.time_us / 1'000'000;
+    options.clock = [&now] { return now; };
     const auto writer = store::open_history_writer(*env, options).value();
     std::vector<store::Change> changes;
     for (const auto& record : scenario.records()) ASSERT_TRUE(writer->add(record.view(changes)));
     ASSERT_TRUE(writer->publish());
+    now = std::time(nullptr);  // The host has been idle since.
+    ASSERT_TRUE(writer->maintain());
+    writer->save_clock();
   }
   const auto has_trace = [&] {
     return git("cat-file --batch-all-objects --batch").find("disp4711") != std::string::npos;

@@ -78,6 +78,7 @@ TEST_F(HistorySnapshotTest, SnapshotBecomesRootOfNewRepository) {
 TEST_F(HistorySnapshotTest, GapIsOneCommitWithMinimalDiff) {
   std::mt19937_64 random(6);
   for (int i = 0; i < 300; ++i) scenario.random_step(random);
+  scenario.start("boot-0");  // In a gap that spans a reboot, every node counts as new.
   scenario.write("/first/a", "1");
   scenario.write("/first/b", "1");
   flush();

@@ -98,7 +98,7 @@ TEST_F(WriterRoundTripTest, Bug_ResolvesTimesAfterClockStepsBack) {
   const auto seq_at = [&](std::int64_t time) {
     const auto id = reader::resolve_revision(
         repo, {reader::Revision::Kind::kTime, 0, time * 1'000'000, time * 1'000'000 + 999'999, ""});
-    return id ? reader::read_commit(repo, *id)->seq() : 0;
+    return id ? reader::read_commit(repo, *id)->message.newest_seq() : 0;  // or a marker after it
   };
   EXPECT_EQ(seq_at(kStart + 6 * kMinute), 7U);
   EXPECT_EQ(seq_at(kStart + 5 * kMinute), 5U);

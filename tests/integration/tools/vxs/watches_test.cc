@@ -202,7 +202,7 @@ TEST_F(WatchLogTest, SnapshotAndResetReplaceWatches) {
   publish();
   EXPECT_THAT(list({"--all", "/a"}),
               ElementsAre("xl[812] /a unknown", "dom0 kernel /a/gone unknown", "xl[812] /a",
-                          "unknown /a/new"));
+                          "unknown /a/new", "note"));
   ASSERT_TRUE(writer->add_snapshot(scenario.tree(), 600, 0, 501, 600, 0, "import", {}, {&state}));
   publish();
   EXPECT_THAT(list({"--by", "xl", "--at", "600"}), ElementsAre("note"));
