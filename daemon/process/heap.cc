@@ -61,7 +61,7 @@ ScopedHugePages::ScopedHugePages() noexcept {
   (void)mallopt(M_TOP_PAD, kTopPad);
   const std::uintptr_t last = heap_end() / kHugePageSize * kHugePageSize;
   if (last <= first || last - first > 2 * std::uintptr_t{kReservedBytes}) return;
-  begin_ = reinterpret_cast<void*>(first);
+  begin_ = reinterpret_cast<void*>(first);  // NOLINT(performance-no-int-to-ptr)
   size_ = last - first;
   (void)::madvise(begin_, size_, MADV_HUGEPAGE);
   // The next allocation would be placed 1 to 3 MiB before the huge pages, so fill that gap.

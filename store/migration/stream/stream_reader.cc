@@ -158,7 +158,7 @@ Result<Record, StreamError> StreamReader::next() {
     if (pos_ != stream_.size()) return fail(Fault::kDataAfterEnd, pos_);
     ended_ = true;
   }
-  return std::move(*record);
+  return *record;
 }
 
 StreamReader::Result StreamReader::decode(std::uint32_t type, Body& body) {
