@@ -43,9 +43,10 @@ void write_pinned_period(Output& out, const Location& location, const std::strin
   if (!reach) return;
   for (const reader::EpochUsage& each : reach->usage.epochs) {
     if (std::ranges::find(each.pins, name) == each.pins.end()) continue;
-    out.write(fmt::format(
-        "It keeps the changes from {} to {}.\n", format_whole_seconds(each.since_us),
-        each.is_current ? "the end of the current epoch" : format_whole_seconds(each.until_us)));
+    out.write(fmt::format("It keeps the changes from {} to {}.\n",
+                          format_whole_seconds(each.first_change_us()),
+                          each.is_current ? "the end of the current epoch"
+                                          : format_whole_seconds(each.last_change_us())));
   }
 }
 
