@@ -17,7 +17,10 @@ namespace vxs::config {
   // A plain size applies even if the disk is smaller, because a full disk must not delete history.
   const std::uint64_t configured =
       max_size.percent >= 100 ? std::uint64_t{max_size.mib} << 20U : max_size.bytes(space);
-  const std::uint64_t bytes = configured == 0 ? 0 : std::max(configured, kMinBytes);
+  // A minimum that cannot fit would suspend the history for good, whatever the configuration.
+  const bool is_tiny = space.total != 0 && space.total < kMinBytes / 4 * 5;
+  const std::uint64_t min_bytes = is_tiny ? space.total / 2 : kMinBytes;
+  const std::uint64_t bytes = configured == 0 ? 0 : std::max(configured, min_bytes);
   if (!in_memory) return bytes;
   // The size of ramfs, and of a tmpfs without a limit, is reported as 0.
   const std::uint64_t ceiling = space.total == 0 ? kMinBytes : space.total / 4;

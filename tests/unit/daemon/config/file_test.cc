@@ -198,6 +198,11 @@ TEST_F(File, MaxAgeNeedsWholeHours) {
   }
 }
 
+TEST_F(File, DefaultHistorySizeFitsOnATinyDisk) {
+  EXPECT_EQ(Config().history_max_bytes({.free = 0, .total = 56U << 20U}), 28U << 20U);
+  EXPECT_EQ(Config().history_max_bytes({.free = 0, .total = 80U << 20U}), 64U << 20U);
+}
+
 TEST_F(File, HistoryInMemoryIsAlwaysLimited) {
   constexpr std::uint64_t kMib = 1U << 20U;
   const auto parse = [this](const std::string& line) {
