@@ -15,6 +15,8 @@ namespace {
 
 /// Each line is "CAUSE FIRST LAST START END RECORDED [BOOT_ID]".
 constexpr std::string_view kMissingFile = "missing";
+/// Bounds the work for a forged file.
+constexpr std::size_t kMaxMissingLines = 2 * kMaxPeriodsPerCause * kLossInfo.size();
 /// Written by 0.3.0: "END FIRST LAST REASON".
 constexpr std::string_view kLastGapFile = "last-gap";
 
@@ -76,6 +78,7 @@ std::vector<MissingPeriod> read_missing_periods(RepositoryFiles& files) {
   std::vector<MissingPeriod> periods;
   const std::string text = files.read_state(kMissingFile).value_or("");
   for (std::string_view line : split_lines(text)) {
+    if (periods.size() == kMaxMissingLines) break;
     periods.push_back({parse_loss_cause(consume_until(line, ' ')), consume_seq_word(line),
                        consume_seq_word(line), consume_time_word(line), consume_time_word(line),
                        consume_time_word(line), std::string(consume_until(line, ' '))});
@@ -85,7 +88,8 @@ std::vector<MissingPeriod> read_missing_periods(RepositoryFiles& files) {
       add_missing_period(periods, MissingPeriod::of(epoch, LossCause::kDamage));
   }
   const std::string last_gap = files.read_state(kLastGapFile).value_or("");
-  for (std::string_view line : split_lines(last_gap)) {
+  if (std::string_view rest = last_gap; !rest.empty()) {
+    std::string_view line = consume_until(rest, '\n');
     const std::int64_t time_us = consume_time_word(line);
     const Seq first = consume_seq_word(line);
     const Seq last = consume_seq_word(line);

@@ -170,8 +170,11 @@ Result<std::optional<MissingRange>> find_gap_before(const Repository& repository
     period.cause = LossCause::kUncleanShutdown;  // In 0.3.0, the jump is the only sign of it.
   }
   // A commit without a record of its own may have been written during the gap.
-  while (before.is_after_seq && !before.is_boundary && !before.first_parent.is_null())
+  constexpr int kMaxSkipped = 4096;  // Forged commits can form a cycle.
+  for (int i = 0; i < kMaxSkipped; ++i) {
+    if (!before.is_after_seq || before.is_boundary || before.first_parent.is_null()) break;
     before = VXS_TRY(read_commit_head(repository, before.first_parent));
+  }
   period.start_us = before.time_us;
   return MissingRange{
       .boundary = commit.id,
