@@ -225,6 +225,7 @@ class Causes(HostTest):
             self.host.advance(DAY + MINUTE)
             return (self.host.history / "shallow").exists() and "deleted an epoch" in self.host.log()
         self.host.wait_for(has_expired, "the history expires")
+        self.host.vxs("pin", "rm", "none", check=False)  # Waits for the writer to finish.
         self.expect("max_age", alert=False)
         self.assertRegex(self.host.log(), r"#1\.\.#\d+, from .* to .*max-age")
         self.assertIn("has expired", self.text("log"))
