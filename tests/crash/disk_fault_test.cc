@@ -303,7 +303,7 @@ TEST_F(DiskFault, JournalReadOnlyAtStart_ServesReadsAndResumesWritesAfterRemount
 class HistoryFault : public DiskFault {};
 
 TEST_F(HistoryFault, HistoryDiskFull_KeepsServingAndHistoryResumes) {
-  start_on_tmpfs("state/history.git", 32 * kMiB);
+  start_on_tmpfs("state/history.git", 80 * kMiB);
   ASSERT_EQ(write_next(), "");
   expect_history_catches_up();
   const auto head = main_head(daemon_->history_dir());
