@@ -13,15 +13,20 @@
 namespace vxs::store {
 namespace {
 
-/// The boot ID, a line "SYSTEM UPTIME SET_BACK SET_BACK_AT", and "FROM SIZE WAIT" for each jump.
+/// The boot ID, a line "SYSTEM UPTIME SET_BACK SET_BACK_AT", and "FROM FROM_SYSTEM SIZE WAIT" for
+/// each jump.
 constexpr std::string_view kAgeClockFile = "clock";
 constexpr std::size_t kMaxClockJumps = 32;
 constexpr std::int64_t kMaxClockStepUs = AgeClock::kDayUs + AgeClock::kToleranceUs;
 
 }  // namespace
 
-AgeClock::AgeClock(std::int64_t system_us)
-    : last_{.system_us = std::max(system_us, kEarliestSetClockUs), .boot_id = "-"} {}
+AgeClock::AgeClock(std::int64_t system_us, std::int64_t latest_us)
+    : last_{.system_us = std::max(system_us, kEarliestSetClockUs), .boot_id = "-"} {
+  if (latest_us <= last_.system_us + kToleranceUs) return;
+  set_back_at_us_ = latest_us;
+  set_back_us_ = latest_us - last_.system_us;
+}
 
 Result<std::optional<AgeClock>> AgeClock::read(RepositoryFiles& files) {
   const std::string text = VXS_TRY(files.read_verified_state(kAgeClockFile));
@@ -33,13 +38,13 @@ Result<std::optional<AgeClock>> AgeClock::read(RepositoryFiles& files) {
     if (!number || *number < 0 || *number > std::int64_t{1} << 60) return std::nullopt;
     numbers.push_back(*number);
   }
-  if (numbers.size() < 4 || (numbers.size() - 4) % 3 != 0) return std::nullopt;
+  if (numbers.empty() || numbers.size() % 4 != 0) return std::nullopt;
   AgeClock clock;
   clock.last_ = {numbers[0], numbers[1], boot_id};
   clock.set_back_us_ = numbers[2];
   clock.set_back_at_us_ = numbers[3];
-  for (std::size_t i = 4; i < numbers.size(); i += 3)
-    clock.jumps_.push_back({numbers[i], numbers[i + 1], numbers[i + 2]});
+  for (std::size_t i = 4; i < numbers.size(); i += 4)
+    clock.jumps_.push_back({numbers[i], numbers[i + 1], numbers[i + 2], numbers[i + 3]});
   return clock;
 }
 
@@ -47,7 +52,8 @@ Result<void> AgeClock::write(RepositoryFiles& files) const {
   std::string text = fmt::format("{}\n{} {} {} {}\n", last_.boot_id, last_.system_us,
                                  last_.uptime_us, set_back_us_, set_back_at_us_);
   for (const Jump& jump : jumps_)
-    text += fmt::format("{} {} {}\n", jump.from_us, jump.size_us, jump.wait_us);
+    text +=
+        fmt::format("{} {} {} {}\n", jump.from_us, jump.from_system_us, jump.size_us, jump.wait_us);
   return files.write_state(kAgeClockFile, text);
 }
 
@@ -59,15 +65,23 @@ AgeClock::Correction AgeClock::advance(Reading reading) {
           : 0;
   last_.system_us += elapsed_us;
   const std::int64_t step_us = reading.system_us - last_.system_us;
-  if (step_us < -kToleranceUs) step_back(-step_us);
+  const std::int64_t back_us = undo_jumps(-step_us);
   for (Jump& jump : jumps_) jump.wait_us -= elapsed_us;
   std::erase_if(jumps_, [](const Jump& jump) { return jump.wait_us <= 0; });
+  if (back_us > kToleranceUs) step_back(back_us);
   const Correction correction = step_us > kToleranceUs ? step_forward(step_us) : Correction{};
   last_ = std::move(reading);
   return correction;
 }
 
-void AgeClock::step_back(std::int64_t step_us) {
+AgeClock::Jump& AgeClock::start_wait() {
+  if (jumps_.size() < kMaxClockJumps)
+    jumps_.push_back({.from_us = now_us(), .from_system_us = system_us()});
+  jumps_.back().wait_us = kDayUs;
+  return jumps_.back();
+}
+
+std::int64_t AgeClock::undo_jumps(std::int64_t step_us) {
   while (step_us > kToleranceUs && !jumps_.empty()) {
     const std::int64_t undone_us = std::min(step_us, jumps_.back().size_us);
     step_us -= undone_us;
@@ -75,7 +89,12 @@ void AgeClock::step_back(std::int64_t step_us) {
     jumps_.back().size_us -= undone_us;
     if (jumps_.back().size_us <= kMaxClockStepUs) jumps_.pop_back();
   }
-  if (step_us <= kToleranceUs) return;
+  return step_us;
+}
+
+void AgeClock::step_back(std::int64_t step_us) {
+  // If the earlier step was a correction, only the system time shows the true age of older changes.
+  if (set_back_us_ != 0 && set_back_us_ + step_us > kMaxClockStepUs) start_wait();
   if (set_back_us_ == 0) set_back_at_us_ = now_us();
   set_back_us_ += step_us;
 }
@@ -85,11 +104,7 @@ AgeClock::Correction AgeClock::step_forward(std::int64_t step_us) {
   // A night without power does not correct a clock that was set back by weeks.
   if (!is_jump && set_back_us_ > kMaxClockStepUs) return {};
   const std::int64_t undone_us = std::min(step_us, set_back_us_);
-  if (is_jump) {
-    if (jumps_.size() < kMaxClockJumps) jumps_.push_back({.from_us = now_us()});
-    jumps_.back().size_us += step_us - undone_us;
-    jumps_.back().wait_us = kDayUs;
-  }
+  if (is_jump) start_wait().size_us += step_us - undone_us;
   set_back_us_ -= undone_us;
   if (set_back_us_ <= kToleranceUs) set_back_us_ = 0;
   // The rest may have passed before the clock became wrong, while the host was off.

@@ -34,8 +34,9 @@ class AgeClock {
     std::int64_t since_us = 0, by_us = 0;
   };
 
-  /// Starts at a system time of an unknown boot.
-  explicit AgeClock(std::int64_t system_us);
+  /// Starts at a system time of an unknown boot. If the clock has ever shown a later time,
+  /// `latest_us`, it counts as set back from there.
+  explicit AgeClock(std::int64_t system_us, std::int64_t latest_us = 0);
   AgeClock() : AgeClock(0) {}
   /// Returns nullopt if the file is missing or invalid. Error: kIo.
   [[nodiscard]] static Result<std::optional<AgeClock>> read(RepositoryFiles& files);
@@ -49,6 +50,10 @@ class AgeClock {
   /// The time for expiry, which stops before a jump until its wait is over.
   [[nodiscard]] std::int64_t trusted_us() const noexcept {
     return jumps_.empty() ? now_us() : jumps_.front().from_us;
+  }
+  /// The system time that belongs to trusted_us().
+  [[nodiscard]] std::int64_t trusted_system_us() const noexcept {
+    return jumps_.empty() ? system_us() : jumps_.front().from_system_us;
   }
   /// The uptime until trusted_us() reaches now_us().
   [[nodiscard]] std::int64_t wait_us() const noexcept {
@@ -64,9 +69,12 @@ class AgeClock {
 
  private:
   struct Jump {
-    std::int64_t from_us = 0, size_us = 0, wait_us = 0;
+    std::int64_t from_us = 0, from_system_us = 0, size_us = 0, wait_us = 0;
   };
 
+  Jump& start_wait();
+  /// Returns the part of a step back that undoes no jump.
+  std::int64_t undo_jumps(std::int64_t step_us);
   void step_back(std::int64_t step_us);
   Correction step_forward(std::int64_t step_us);
 

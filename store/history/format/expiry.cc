@@ -49,9 +49,9 @@ bool ExpiryRules::is_too_old(const EpochDates& dates, const AgeClock& clock) con
   if (!has_max_age() || clock.trusted_us() - dates.last_recorded_us <= max_age_us_) return false;
   // The AgeClock keeps any time that it has gained from a wrong system clock, so the date of the
   // change must agree, unless that date is in the future. No change is newer than its recording.
-  const std::int64_t age_us = clock.system_us() - std::min(dates.newest_us, dates.last_recorded_us);
-  return dates.newest_us > clock.system_us() ||
-         age_us - (clock.now_us() - clock.trusted_us()) > max_age_us_;
+  if (dates.newest_us > clock.system_us() && clock.wait_us() == 0) return true;
+  return clock.trusted_system_us() - std::min(dates.newest_us, dates.last_recorded_us) >
+         max_age_us_;
 }
 
 std::map<EpochNumber, LossCause> ExpiryRules::select(std::span<const Candidate> ended,

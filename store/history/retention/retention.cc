@@ -21,10 +21,13 @@ Retention::Retention(RepositoryFiles& files, EpochSet& epochs, PackCompactor& co
 Result<void> Retention::open(AgeClock::Reading now) {
   const auto saved = VXS_TRY(AgeClock::read(files_));
   std::int64_t known_us = epochs_.head_time_us();
+  std::int64_t latest_us = 0;
   for (const Epoch& epoch : epochs_.all() | std::views::reverse) {
     if (known_us == 0) known_us = epoch.dates.newest_us;
+    latest_us = std::max(latest_us, epoch.dates.last_recorded_us);
   }
-  clock_ = saved_clock_ = saved.value_or(AgeClock(known_us == 0 ? now.system_us : known_us));
+  clock_ = saved_clock_ =
+      saved.value_or(AgeClock(known_us == 0 ? now.system_us : known_us, latest_us));
   set_time(std::move(now));
   return load_pins();
 }

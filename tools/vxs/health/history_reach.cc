@@ -48,7 +48,7 @@ std::string HistoryReach::describe_missing_space() const {
 std::string HistoryReach::describe_clock_wait() const {
   if (limits.max_age_seconds == 0 || usage.clock_wait_us == 0) return {};
   return fmt::format(
-      "Age expiry waits for {} of uptime, because the clock jumped forward or the host was off",
+      "Age expiry waits for {} of uptime, because the clock jumped or the host was off",
       format_days(static_cast<double>(usage.clock_wait_us) / store::AgeClock::kDayUs));
 }
 

@@ -252,6 +252,35 @@ TEST_F(QuietHostTest, CorrectedClockThatWasBelievedDoesNotShortenTheLimit) {
   EXPECT_FALSE(is_complete());
 }
 
+TEST_F(QuietHostTest, Bug_BriefErrorAfterABelievedOneDeletesNothing) {
+  set_max_age(30);
+  step_clock(20 * kDay);
+  idle_days(2);
+  step_clock(-20 * kDay);
+  idle_days(15);
+  for (const std::int64_t days : {400, -400, -400, 400}) {
+    step_clock(days * kDay);
+    reopen();
+    idle(1);
+    EXPECT_TRUE(is_complete()) << days;
+  }
+  idle_days(14);
+  EXPECT_FALSE(is_complete());
+}
+
+TEST_F(QuietHostTest, Bug_FirstStartWithAClockThatIsBehindKeepsTheDates) {
+  run_days(10);
+  step_clock(-100 * kDay);
+  run_round();
+  require(files().remove("vxenstored/clock"));  // 0.3.0 and clones have none.
+  set_max_age(30);
+  step_clock(100 * kDay);
+  idle_days(2);
+  expect_records_after(0, repository);
+  idle_days(40);
+  EXPECT_FALSE(is_complete());
+}
+
 TEST_F(QuietHostTest, StepsOfOneDayAreNoJump) {
   set_max_age(3);
   for (int i = 0; i < 3; ++i) step_clock(kDay + 1);
