@@ -1,15 +1,24 @@
 #include "daemon/server/domains/node_index.hh"
 
+#include <algorithm>
+#include <array>
 #include <cassert>
 #include <unordered_set>
 
 #include "protocol/path.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::daemon {
 namespace {
 
 /// A directory with more children is scanned only once; see NodeIndex::large_directories_.
 constexpr std::size_t kMaxRescannedChildren = 32;
+
+/// Toolstacks give a guest about a dozen nodes in these directories. They are found by a scan
+/// instead of being stored, which saves 2 KiB for each guest. The result is sorted.
+std::array<std::string, 2> scanned_directories(DomId owner) {
+  return {xen::domain_path(owner), xen::domain_path(owner, "control")};
+}
 
 /// Returns `path` with a trailing slash.
 std::string child_prefix(std::string_view path) {
@@ -118,6 +127,7 @@ void NodeIndex::insert(std::string_view path, DomId owner) {
     if (node->second == owner) return;
     node = erase(node);
   }
+  if (std::ranges::count(scanned_directories(owner), protocol::parent_path(path)) != 0) return;
   node = nodes_.emplace_hint(node, path, owner);
   by_domain_.emplace(owner, node->first);
 }
@@ -147,26 +157,19 @@ void NodeIndex::visit_owned(DomId domid, const Visit& visit) const {
   // An ancestor sorts before its descendants, so a stored node may have been visited already.
   std::unordered_set<const store::Node*> visited_directories;
   std::vector<Level> levels;
-  for (auto top = by_domain_.lower_bound({domid, {}});
-       top != by_domain_.end() && top->first == domid; ++top) {
-    const std::string_view top_path = top->second;
-    const bool has_parent = top_path != "/" && !protocol::is_special(top_path);
-    const store::Node* parent = has_parent ? head.find(protocol::parent_path(top_path)) : nullptr;
-    if (parent != nullptr && visited_directories.contains(parent)) continue;
-    const store::Node* node = parent != nullptr ? parent->find_child(protocol::base_name(top_path))
-                                                : head_.find(top_path);
-    if (node == nullptr) continue;
-    std::string path;
-    const auto enter = [&](const store::Node& entered, std::string_view entered_path) {
-      const Next next = visit(entered_path, entered);
-      if (entered.child_count() != 0) visited_directories.insert(&entered);
-      if (entered.child_count() != 0 && next == Next::kChildren) {
-        path = child_prefix(entered_path);
-        levels.push_back({store::NodeCursor(entered), entered.perms().get(), path.size()});
-      }
-      return next != Next::kStop;
-    };
-    if (!enter(*node, top_path)) return;
+  std::string path;
+  const auto open = [&](const store::Node& directory, std::string_view directory_path) {
+    path = child_prefix(directory_path);
+    levels.push_back({store::NodeCursor(directory), directory.perms().get(), path.size()});
+  };
+  // The following functions return false after kStop.
+  const auto enter = [&](const store::Node& entered, std::string_view entered_path) {
+    const Next next = visit(entered_path, entered);
+    if (entered.child_count() != 0) visited_directories.insert(&entered);
+    if (entered.child_count() != 0 && next == Next::kChildren) open(entered, entered_path);
+    return next != Next::kStop;
+  };
+  const auto descend = [&] {
     while (!levels.empty()) {
       Level& level = levels.back();
       if (!level.child) {
@@ -177,9 +180,33 @@ void NodeIndex::visit_owned(DomId domid, const Visit& visit) const {
       level.child.next();
       if (child.perms()->owner() != domid) continue;
       path.resize(level.prefix_size);
-      if (!enter(child, path.append(child.name()))) return;
+      if (!enter(child, path.append(child.name()))) return false;
     }
+    return true;
+  };
+  auto top = by_domain_.lower_bound({domid, {}});
+  const auto visit_stored_until = [&](auto end) {
+    for (; top != end && top->first == domid; ++top) {
+      const std::string_view top_path = top->second;
+      const bool has_parent = top_path != "/" && !protocol::is_special(top_path);
+      const store::Node* parent = has_parent ? head.find(protocol::parent_path(top_path)) : nullptr;
+      if (parent != nullptr && visited_directories.contains(parent)) continue;
+      const store::Node* node = parent != nullptr
+                                    ? parent->find_child(protocol::base_name(top_path))
+                                    : head_.find(top_path);
+      if (node != nullptr && !(enter(*node, top_path) && descend())) return false;
+    }
+    return true;
+  };
+  for (const std::string& scanned : scanned_directories(domid)) {
+    if (!visit_stored_until(by_domain_.lower_bound({domid, scanned}))) return;
+    const store::Node* directory = head_.find(scanned);
+    // A directory that the guest owns is visited like any other of its nodes.
+    if (directory == nullptr || directory->perms()->owner() == domid) continue;
+    open(*directory, scanned);
+    if (!descend()) return;
   }
+  visit_stored_until(by_domain_.end());
 }
 
 }  // namespace vxs::daemon

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <array>
 #include <random>
 #include <string>
 #include <vector>
@@ -107,6 +108,32 @@ TEST_F(Index, StoresOnlyNodesThatAddAGuest) {
   EXPECT_EQ(index_.size(), 1U);
   EXPECT_EQ(nodes_from_index(index_, 3).size(), 101U);
   EXPECT_EQ(nodes_from_index(index_, 4).size(), 0U);
+}
+
+TEST_F(Index, FindsTheNodesInADomainPathWithoutStoringThem) {
+  const std::string home = "/local/domain/3";
+  const std::vector<std::string> paths{"/local",
+                                       "/local/domain",
+                                       home,
+                                       home + "/attr",
+                                       home + "/control",
+                                       home + "/control/a",
+                                       home + "/control/a/b",
+                                       home + "/control/a/b/c"};
+  for (const std::string& path : paths) change(ChangeKind::kCreate, path);
+  for (const char* key : {"/attr", "/control/a"}) change(ChangeKind::kSetPerms, home + key, 3);
+  EXPECT_EQ(index_.size(), 0U);
+  for (int i = 0; i < 2000 && !HasFailure(); ++i) {
+    expect_index_matches_tree();
+    std::vector<std::string> visited;
+    index_.visit_owned(3, [&](std::string_view path, const store::Node&) {
+      for (const std::string& earlier : visited) EXPECT_FALSE(earlier.starts_with(path)) << path;
+      visited.emplace_back(path);
+      return NodeIndex::Next::kChildren;
+    });
+    const std::string& path = paths[random_() % paths.size()];
+    change(ChangeKind::kSetPerms, path, std::array<DomId, 3>{0, 3, 4}[random_() % 3]);
+  }
 }
 
 TEST_F(Index, FindsChildrenOfLargeDirectoryAfterItsPermissionsChange) {
