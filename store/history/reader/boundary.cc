@@ -230,6 +230,26 @@ Result<std::vector<MissingRange>> find_missing(const Repository& repository, con
   return ranges;
 }
 
+Result<void> report_misdated_removals(const Repository& repository, const TimePosition& position) {
+  if (position.candidates.empty()) return {};
+  const auto had_passed = [&](const CommitHead& commit) {
+    return commit.latest_time >= position.time_us / kSecondUs &&
+           commit.latest_time > commit.time_us / kSecondUs + kClockToleranceUs / kSecondUs;
+  };
+  const CommitHead& found = position.candidates.front();
+  if (!had_passed(found)) return {};
+  // A clock that stays wrong for more than a day is believed.
+  constexpr std::int64_t kMaxErrorUs = 86'400 * kSecondUs;
+  const ObjectId head = VXS_TRY(repository.main_head());
+  const auto ranges =
+      VXS_TRY(find_removed(repository, head, {.since_us = found.time_us - kMaxErrorUs}));
+  for (const MissingRange& range : ranges) {
+    const CommitHead boundary = VXS_TRY(read_commit_head(repository, range.boundary));
+    if (boundary.seq <= found.seq && had_passed(boundary)) repository.report_gap(range);
+  }
+  return {};
+}
+
 Result<std::vector<MissingPeriod>> list_missing_periods(const Repository& repository) {
   std::vector<MissingPeriod> periods;
   const auto head = repository.main_head();

@@ -59,6 +59,11 @@ struct MissingRange {
 [[nodiscard]] Result<bool> ends_all_domains(const Repository& repository,
                                             const HistoryCommit& commit);
 
+/// Calls Repository::report_gap() for each removed range that may contain the time of `position`,
+/// because the clock was behind at its end. No remaining commit shows that step back. Errors: kIo.
+[[nodiscard]] Result<void> report_misdated_removals(const Repository& repository,
+                                                    const TimePosition& position);
+
 /// Returns every period that `main` lacks, oldest first. This includes the recorded gaps whose
 /// commits have been removed since. Errors: kIo.
 [[nodiscard]] Result<std::vector<MissingPeriod>> list_missing_periods(const Repository& repository);

@@ -269,6 +269,7 @@ Result<void> resolve_since(const Repository& repository, LogFilter& filter) {
   if (!filter.since_us) return {};
   const std::int64_t time_us = *filter.since_us;
   const TimePosition position = VXS_TRY(locate_time(repository, time_us, time_us - 1));
+  VXS_TRY(report_misdated_removals(repository, position));
   if (position.is_ordered()) return {};
   const Seq seq = VXS_TRY(last_record_at(repository, position, time_us - 1));
   filter.after_seq = std::max(filter.after_seq, seq);
@@ -281,6 +282,7 @@ Result<void> select_until(const Repository& repository, std::int64_t from_us, st
   filter.until_us = to_us;
   if (!repository.main_head()) return {};  // The caller may wait for the first commit.
   const TimePosition position = VXS_TRY(locate_time(repository, from_us, to_us));
+  VXS_TRY(report_misdated_removals(repository, position));
   if (position.is_ordered() && position.candidates.size() <= 1) return {};
   if (!position.is_ordered())
     filter.up_to_seq = VXS_TRY(last_record_at(repository, position, to_us));

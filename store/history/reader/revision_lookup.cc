@@ -204,6 +204,7 @@ Result<ObjectId> resolve_revision(const Repository& repository, const Revision& 
     inside.up_to_seq = inside.after_seq + 1;
   }
   VXS_TRY(check_retained(repository, *head, inside, name));
+  VXS_TRY(report_misdated_removals(repository, position));
   if (position.candidates.size() > 1) {
     // An ambiguous time may be in any missing range next to the misdated commits.
     const auto [oldest, newest] = std::ranges::minmax(position.candidates, {}, &CommitHead::seq);

@@ -230,6 +230,16 @@ class Causes(HostTest):
         self.assertRegex(self.host.log(), r"#1\.\.#\d+, from .* to .*max-age")
         self.assertIn("has expired", self.text("log"))
 
+    def test_a_removal_is_named_although_the_clock_was_behind_at_its_end(self):
+        self.host.step_clock(-45 * DAY)
+        self.host.write("/b", 1)
+        self.host.vxs("redact", "--yes", "/a")
+        self.host.step_clock(45 * DAY)
+        self.host.write("/b", 2)
+        self.host.sync()
+        for query in ("read", "/b", "--at", "1d"), ("log", "--since", "1d"):
+            self.assertIn("is missing", self.text(*query))
+
     def test_redaction_has_an_unknown_cause_in_a_clone(self):
         self.host.vxs("redact", "--yes", "/a")
         self.expect("redaction", alert=False)
