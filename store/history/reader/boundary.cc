@@ -237,7 +237,6 @@ Result<void> report_misdated_removals(const Repository& repository, const TimePo
            commit.latest_time > commit.time_us / kSecondUs + kClockToleranceUs / kSecondUs;
   };
   const CommitHead& found = position.candidates.front();
-  if (!had_passed(found)) return {};
   // A clock that stays wrong for more than a day is believed.
   constexpr std::int64_t kMaxErrorUs = 86'400 * kSecondUs;
   const ObjectId head = VXS_TRY(repository.main_head());
@@ -245,7 +244,15 @@ Result<void> report_misdated_removals(const Repository& repository, const TimePo
       VXS_TRY(find_removed(repository, head, {.since_us = found.time_us - kMaxErrorUs}));
   for (const MissingRange& range : ranges) {
     const CommitHead boundary = VXS_TRY(read_commit_head(repository, range.boundary));
-    if (boundary.seq <= found.seq && had_passed(boundary)) repository.report_gap(range);
+    const auto& next = position.next;
+    // A clock that was ahead leaves no trace but an apparently idle period, shortly before the
+    // hole.
+    const bool may_start_earlier =
+        next && range.start_us && next->seq < range.first_seq &&
+        *range.start_us - next->time_us <= kMaxErrorUs &&
+        std::max(next->time_us - found.time_us, range.end_us - *range.start_us) > kMaxErrorUs;
+    if (may_start_earlier || (boundary.seq <= found.seq && had_passed(boundary)))
+      repository.report_gap(range);
   }
   return {};
 }

@@ -60,7 +60,8 @@ struct MissingRange {
                                             const HistoryCommit& commit);
 
 /// Calls Repository::report_gap() for each removed range that may contain the time of `position`,
-/// because the clock was behind at its end. No remaining commit shows that step back. Errors: kIo.
+/// because the clock was ahead at its start or behind at its end. No remaining commit shows that
+/// step back. Errors: kIo.
 [[nodiscard]] Result<void> report_misdated_removals(const Repository& repository,
                                                     const TimePosition& position);
 

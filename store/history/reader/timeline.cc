@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "store/history/format/clock.hh"
+#include "store/history/format/epochs.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/revision.hh"
 
@@ -130,12 +131,21 @@ class Timeline {
   /// Collects the parts back to one that ends before `time_us`, with a clock that was not behind.
   Result<void> collect_parts(std::int64_t time_us) {
     parts_.clear();
+    // The commit that replaces a damaged head does not know the latest time before it.
+    Seq needed = ~Seq{0};
+    const auto holes = VXS_TRY(repository_.refs(epoch_ref_prefix(kMainBranch)));
+    for (const auto& [name, id] : holes) {
+      const auto before = read_commit_head(repository_, id);
+      if (before && git_date_us(before->latest_time) + kSecondUs > time_us)
+        needed = std::min(needed, before->seq);
+    }
     const ObjectId head = VXS_TRY(repository_.main_head());
     VXS_TRY(walk_index_parts(
         repository_, head, [&](const IndexPart& part, std::size_t, const CommitIdLookup& id_of) {
           parts_.push_back({part, id_of});
           const std::int64_t latest_us = parts_.back().latest_us();
-          return latest_us + kSecondUs > time_us || is_set_back(latest_us, part.newest_us());
+          return latest_us + kSecondUs > time_us || is_set_back(latest_us, part.newest_us()) ||
+                 part.oldest_seq() > needed;
         }));
     latest_us_ = parts_.front().latest_us();
     return {};

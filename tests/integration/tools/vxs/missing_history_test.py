@@ -240,6 +240,18 @@ class Causes(HostTest):
         for query in ("read", "/b", "--at", "1d"), ("log", "--since", "1d"):
             self.assertIn("is missing", self.text(*query))
 
+    def test_a_hole_is_named_although_the_clock_was_ahead_at_its_start(self):
+        self.host.step_clock(45 * DAY)
+        self.host.write("/b", 1)
+        self.host.vxs("redact", "--yes", "/none")  # Ends the epoch.
+        self.host.step_clock(-45 * DAY)
+        self.host.write("/c", 1)
+        self.host.sync()
+        self.host.advance(50 * DAY)
+        self.host.write("/c", 2)
+        self.host.vxs("redact", "--yes", "/c")
+        self.assertIn("is missing", self.text("read", "/c", "--at", "20d"))
+
     def test_redaction_has_an_unknown_cause_in_a_clone(self):
         self.host.vxs("redact", "--yes", "/a")
         self.expect("redaction", alert=False)
