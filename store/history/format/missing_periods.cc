@@ -13,7 +13,7 @@
 namespace vxs::store {
 namespace {
 
-/// Each line is "CAUSE FIRST LAST START END RECORDED [BOOT_ID]".
+/// Each line is "CAUSE FIRST LAST START END", then "RECORDED [BOOT_ID]" for a gap or "EARLIEST".
 constexpr std::string_view kMissingFile = "missing";
 /// Bounds the work for a forged file.
 constexpr std::size_t kMaxMissingLines = 2 * kMaxPeriodsPerCause * kLossInfo.size();
@@ -33,7 +33,12 @@ std::int64_t consume_time_word(std::string_view& line) {
 }  // namespace
 
 MissingPeriod MissingPeriod::of(const Epoch& epoch, LossCause cause) {
-  return {cause, epoch.start.seq + 1, epoch.end.seq, epoch.start.time_us, epoch.end.time_us};
+  return {.cause = cause,
+          .first = epoch.start.seq + 1,
+          .last = epoch.end.seq,
+          .start_us = epoch.start.time_us,
+          .end_us = epoch.end.time_us,
+          .earliest_us = epoch.dates.oldest_us};
 }
 
 std::string MissingPeriod::describe() const {
@@ -50,21 +55,22 @@ void add_missing_period(std::vector<MissingPeriod>& periods, MissingPeriod perio
   for (const MissingPeriod& old : periods) {
     if (!is_removal || !removes_epochs(old.cause)) {
       if (is_removal || removes_epochs(old.cause) || old.first != period.first) kept.push_back(old);
-    } else if (old.last + 1 < period.first || period.last + 1 < old.first) {
+    } else if (const Seq reach = old.cause == period.cause ? 1 : 0;
+               old.last + reach < period.first || period.last + reach < old.first) {
       kept.push_back(old);
     } else if (old.cause == period.cause) {
       if (old.first <= period.first) period.start_us = old.start_us;
       if (std::pair(old.last, old.end_us) > std::pair(period.last, period.end_us))
         period.end_us = old.end_us;
+      if (old.earliest_us != 0 && (period.earliest_us == 0 || old.earliest_us < period.earliest_us))
+        period.earliest_us = old.earliest_us;
       period.first = std::min(period.first, old.first);
       period.last = std::max(period.last, old.last);
     } else {
       if (old.first < period.first)
-        kept.push_back({old.cause, old.first, period.first - 1, old.start_us,
-                        old.last < period.first ? old.end_us : period.start_us});
+        kept.push_back({old.cause, old.first, period.first - 1, old.start_us, period.start_us});
       if (old.last > period.last)
-        kept.push_back({old.cause, period.last + 1, old.last,
-                        old.first > period.last ? old.start_us : period.end_us, old.end_us});
+        kept.push_back({old.cause, period.last + 1, old.last, period.end_us, old.end_us});
     }
   }
   const auto count = std::ranges::count(kept, period.cause, &MissingPeriod::cause);
@@ -82,6 +88,8 @@ std::vector<MissingPeriod> read_missing_periods(RepositoryFiles& files) {
     periods.push_back({parse_loss_cause(consume_until(line, ' ')), consume_seq_word(line),
                        consume_seq_word(line), consume_time_word(line), consume_time_word(line),
                        consume_time_word(line), std::string(consume_until(line, ' '))});
+    if (MissingPeriod& period = periods.back(); removes_epochs(period.cause))
+      period.earliest_us = std::exchange(period.recorded_us, 0);
   }
   for (const Epoch& epoch : read_epochs(files).value_or(std::vector<Epoch>())) {
     if (epoch.is_set_aside)
@@ -106,7 +114,8 @@ Result<void> record_missing_periods(RepositoryFiles& files, std::span<const Miss
   std::string text;
   for (const MissingPeriod& period : periods) {
     text += fmt::format("{} {} {} {} {} {}{}\n", loss_info(period.cause).name, period.first,
-                        period.last, period.start_us, period.end_us, period.recorded_us,
+                        period.last, period.start_us, period.end_us,
+                        removes_epochs(period.cause) ? period.earliest_us : period.recorded_us,
                         period.boot_id.empty() ? "" : ' ' + period.boot_id);
   }
   VXS_TRY(files.write_state(kMissingFile, text));

@@ -28,6 +28,9 @@ struct MissingPeriod {
   std::int64_t start_us = 0, end_us = 0;
   std::int64_t recorded_us = 0;  ///< For a gap, when the history continued.
   std::string boot_id{};         ///< The boot in which it continued, if known.
+  /// For a removal, the earliest date of its changes. It precedes `start_us` if the clock was set
+  /// back, of which no remaining commit may show a trace.
+  std::int64_t earliest_us = 0;
 
   /// REQUIRES: the epoch has ended. If it has no records, `first` is greater than `last`.
   [[nodiscard]] static MissingPeriod of(const Epoch& epoch, LossCause cause);

@@ -83,6 +83,16 @@ void add_causes(const Repository& repository, const ChainQuery& query, bool is_o
   if (!relevant.empty()) range.periods = std::move(relevant);
 }
 
+/// Returns true if the clock was set back to about `time_us`, or earlier, within the hole `range`.
+bool hides_step_back(const Repository& repository, const MissingRange& range,
+                     std::int64_t time_us) {
+  return std::ranges::any_of(recorded_periods(repository), [&](const MissingPeriod& period) {
+    return period.last >= range.first_seq && period.first <= range.last_seq &&
+           period.earliest_us != 0 && period.earliest_us <= time_us + kBriefErrorUs &&
+           is_set_back(range.start_us.value_or(0), period.earliest_us);
+  });
+}
+
 /// The KeyPruner of a search for the commits that list no changes.
 std::optional<std::size_t> prune_all_but_root(const CommitKey& key) {
   if (key.kind != CommitKey::Kind::kSubtree) return 0;
@@ -237,11 +247,9 @@ Result<void> report_misdated_removals(const Repository& repository, const TimePo
            commit.latest_time > commit.time_us / kSecondUs + kClockToleranceUs / kSecondUs;
   };
   const CommitHead& found = position.candidates.front();
-  // A clock that stays wrong for more than a day is believed.
-  constexpr std::int64_t kMaxErrorUs = 86'400 * kSecondUs;
   const ObjectId head = VXS_TRY(repository.main_head());
   const auto ranges =
-      VXS_TRY(find_removed(repository, head, {.since_us = found.time_us - kMaxErrorUs}));
+      VXS_TRY(find_removed(repository, head, {.since_us = found.time_us - kBriefErrorUs}));
   for (const MissingRange& range : ranges) {
     const CommitHead boundary = VXS_TRY(read_commit_head(repository, range.boundary));
     const auto& next = position.next;
@@ -249,10 +257,15 @@ Result<void> report_misdated_removals(const Repository& repository, const TimePo
     // hole.
     const bool may_start_earlier =
         next && range.start_us && next->seq < range.first_seq &&
-        *range.start_us - next->time_us <= kMaxErrorUs &&
-        std::max(next->time_us - found.time_us, range.end_us - *range.start_us) > kMaxErrorUs;
+        *range.start_us - next->time_us <= kBriefErrorUs &&
+        std::max(next->time_us - found.time_us, range.end_us - *range.start_us) > kBriefErrorUs;
     if (may_start_earlier || (boundary.seq <= found.seq && had_passed(boundary)))
       repository.report_gap(range);
+    if (may_start_earlier && position.candidates.size() == 1 &&
+        hides_step_back(repository, range, position.time_us)) {
+      const CommitHead before_hole = VXS_TRY(read_commit_head(repository, boundary.first_parent));
+      VXS_TRY(repository.report_ambiguity({position.time_us, {found, before_hole}}));
+    }
   }
   return {};
 }

@@ -61,7 +61,8 @@ struct MissingRange {
 
 /// Calls Repository::report_gap() for each removed range that may contain the time of `position`,
 /// because the clock was ahead at its start or behind at its end. No remaining commit shows that
-/// step back. Errors: kIo.
+/// step back. If the record of missing periods confirms it, the time is also reported as ambiguous.
+/// Errors: kIo, and those of Repository::report_ambiguity().
 [[nodiscard]] Result<void> report_misdated_removals(const Repository& repository,
                                                     const TimePosition& position);
 

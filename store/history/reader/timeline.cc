@@ -233,7 +233,12 @@ class Timeline {
     const auto ahead = find_ahead(high, low);
     const auto behind = find_behind(high, low);
     if (!ahead || !behind) return ahead ? ahead : behind;
-    if (ahead->before < 0) return behind;
+    if (ahead->before < 0) {
+      // The jump may have expired, so only the periods that the misdated commits span are known.
+      const bool is_only_ahead_brief = time(high) - time(newer(-1)) <= kBriefErrorUs &&
+                                       time(older(behind->after)) - time(low) > kBriefErrorUs;
+      return is_only_ahead_brief ? ahead : behind;
+    }
     if (!may_choose) return std::nullopt;
     const std::int64_t ahead_us = std::abs(time(low) - time(ahead->before));
     const std::int64_t behind_us = std::abs(time(behind->after) - time(high));

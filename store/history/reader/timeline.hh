@@ -17,6 +17,9 @@
 
 namespace vxs::store::reader {
 
+/// A clock that stays wrong for longer than this is believed.
+inline constexpr std::int64_t kBriefErrorUs = 86'400'000'000;
+
 struct TimePosition {
   std::int64_t time_us = 0;  ///< The requested time.
   /// The commits that may have been the head at that time, the most likely first. Empty if the time

@@ -251,6 +251,18 @@ class Causes(HostTest):
         self.host.write("/c", 2)
         self.host.vxs("redact", "--yes", "/c")
         self.assertIn("is missing", self.text("read", "/c", "--at", "20d"))
+        self.assertIn("ambiguous", self.text("log", "--until", "20d"))
+
+    def test_times_are_right_although_the_history_starts_with_a_clock_that_was_ahead(self):
+        self.host.step_clock(3 * DAY)
+        self.host.write("/b", "misdated")
+        self.host.vxs("redact", "--yes", "/a")
+        self.host.step_clock(-3 * DAY)
+        for value, idle in ("first", 2 * DAY), ("second", 20 * DAY), ("third", 0):
+            self.host.write("/b", value)
+            self.host.sync()
+            self.host.advance(idle)
+        self.assertEqual(self.text("read", "/b", "--at", "1d"), "second")
 
     def test_redaction_has_an_unknown_cause_in_a_clone(self):
         self.host.vxs("redact", "--yes", "/a")
