@@ -152,6 +152,22 @@ std::int64_t IndexPart::newest_us() const noexcept {
   return stamps;
 }
 
+[[gnu::flatten]] std::size_t IndexPart::count_after(Seq seq) const {
+  constexpr std::size_t kSpacing = 256;  // Commits per seek point.
+  const auto after = std::ranges::partition_point(
+      seek_points_, [&](const SeekPoint& point) { return point.newer_seq > seq; });
+  std::size_t commit = static_cast<std::size_t>(after - seek_points_.begin()) * kSpacing;
+  auto [numbers, current] = commit == 0 ? SeekPoint{VarintReader(stamps_)} : *(after - 1);
+  std::uint64_t step = 0, time = 0;
+  while (commit < count_ && numbers.varint(step) && numbers.varint(time)) {
+    current += static_cast<std::uint64_t>(zigzag_decode(step));
+    if (current <= seq) break;
+    if (++commit % kSpacing == 0 && commit / kSpacing > seek_points_.size())
+      seek_points_.push_back({numbers, current});
+  }
+  return commit;
+}
+
 // Flattened, because calls to VarintReader would cost more than the decoding.
 [[gnu::flatten]] IndexPart::SearchResult IndexPart::find(const KeyPredicate& predicate,
                                                          const KeyPruner& prune) const {

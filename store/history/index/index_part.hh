@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "store/base/result.hh"
+#include "store/base/varint.hh"
 #include "store/history/index/commit_keys.hh"
 
 namespace vxs::store {
@@ -56,6 +57,9 @@ class IndexPart {
   };
   /// Returns the sequence number and time of each commit, newest first.
   [[nodiscard]] std::vector<Stamp> stamps() const;
+  /// Returns the number of commits whose sequence number is greater than `seq`. Unlike stamps(), it
+  /// is cheap enough to call for each row of a result. Not thread-safe.
+  [[nodiscard]] std::size_t count_after(Seq seq) const;
 
   struct SearchResult {
     std::vector<std::string> keys;  ///< the matching keys, each prefixed with its kind
@@ -79,7 +83,14 @@ class IndexPart {
  private:
   IndexPart() = default;
 
+  /// A position from which the stamps can be decoded.
+  struct SeekPoint {
+    VarintReader numbers;
+    Seq newer_seq = 0;  ///< of the preceding commit
+  };
+
   std::shared_ptr<const void> owner_;
+  mutable std::vector<SeekPoint> seek_points_;  ///< those that count_after() has passed
   std::string_view stamps_, keys_, blocks_, ids_;
   std::size_t count_ = 0;
   std::uint32_t ids_checksum_ = 0;

@@ -173,16 +173,14 @@ class CommitSelector {
   CommitSelector(const IndexPart& part, std::size_t first, const ChainQuery& query)
       : part_(part), query_(query), first_(first) {
     const bool crosses_upper_bound = query.up_to_seq && part.newest_seq() > *query.up_to_seq;
-    if (crosses_upper_bound || query.until_us || query.index_visitor) {
-      stamps_ = part.stamps();
-      const auto is_aggregate = [](const CommitKey& key) {
-        return key.kind == CommitKey::Kind::kAggregate;
-      };
-      const auto aggregates =
-          query.include_aggregates ? part.find(is_aggregate) : IndexPart::SearchResult{};
+    const bool needs_times = query.until_us || query.index_visitor;
+    if (crosses_upper_bound) later_count_ = part.count_after(*query.up_to_seq);
+    if (needs_times) stamps_ = part.stamps();
+    if (query.include_aggregates && (crosses_upper_bound || needs_times)) {
+      const auto aggregates = find_keys(part, CommitKey::Kind::kAggregate);
       for (const auto& match : aggregates.matches) aggregates_.insert(match.commit);
-      while (aggregates_.empty() && is_past_end(first_)) ++first_;
     }
+    if (aggregates_.empty() && later_count_ > 0) first_ = std::max(first_, later_count_ - 1);
     if (query.key_filters.empty() && !query.index_visitor) return;
     key_search_ = part.find(
         [&](const CommitKey& key) {
@@ -237,20 +235,18 @@ class CommitSelector {
   /// commit's last record, so the parent commit serves as the lower bound. Returns false for the
   /// oldest commit, whose parent is not in this part.
   [[nodiscard]] bool is_past_end(std::size_t commit) const {
-    if (stamps_.empty() || commit + 1 >= stamps_.size() || aggregates_.contains(commit)) {
-      return false;
-    }
-    const IndexPart::Stamp& parent = stamps_[commit + 1];
-    if (query_.up_to_seq && parent.seq > *query_.up_to_seq) return true;
-    return query_.until_us && parent.time_us > *query_.until_us &&
+    if (commit + 1 >= part_.size() || aggregates_.contains(commit)) return false;
+    if (commit + 1 < later_count_) return true;
+    return query_.until_us && stamps_[commit + 1].time_us > *query_.until_us &&
            stamps_[commit].time_us > *query_.until_us;
   }
 
   const IndexPart& part_;
   const ChainQuery& query_;
   std::size_t first_;
+  std::size_t later_count_ = 0;  // The commits whose last record is after `up_to_seq`.
   std::optional<IndexPart::SearchResult> key_search_;  // Key matches; nullopt selects all commits.
-  std::vector<IndexPart::Stamp> stamps_;  // Loaded only for an upper bound or an index visitor.
+  std::vector<IndexPart::Stamp> stamps_;  // Loaded only for `until_us` or an index visitor.
   std::unordered_set<std::size_t> aggregates_;
   std::vector<CommitKey> keys_;  // Scratch buffer for try_index_visitor().
 };
