@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "daemon/config/runtime_directory.hh"
 #include "store/history/format/message_parts.hh"
 #include "store/history/git/commit_object.hh"
 #include "tools/vxs/commands/commands.hh"
@@ -58,9 +59,11 @@ std::vector<std::string> subprocess_args(const CommonOptions& common) {
 }
 
 /// A saved history is usually read on a workstation, which has a browser but no daemon and
-/// therefore no runtime directory.
+/// therefore no runtime directory. A private daemon usually runs on a workstation too.
 std::string default_listen_address(const CommonOptions& common, const Location& location) {
-  return common.repository.empty() ? location.runtime_dir + "/web.socket" : "127.0.0.1:0";
+  const bool is_host =
+      common.repository.empty() && location.runtime_dir == config::kHostRuntimeDirectory;
+  return is_host ? location.runtime_dir + "/web.socket" : "127.0.0.1:0";
 }
 
 void print_instructions(Context& context, const web::Listener& listener, const std::string& host,
@@ -124,7 +127,8 @@ Command web_command() {
   command
       .add("--listen", &options.listen,
            "Listen on this port of 127.0.0.1 (0: any free port) or on this Unix socket "
-           "(default: web.socket in /run/vxenstored; with --repository, any free port)")
+           "(default: web.socket in /run/vxenstored; with --repository or a private daemon, any "
+           "free port)")
       .takes("PORT|SOCKET")
       .normalised_by(web::with_loopback_host);
   command.declare(kReadsHistory);
