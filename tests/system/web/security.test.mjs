@@ -287,6 +287,38 @@ test('shows instructions if the token is missing', async () => {
   await anonymous.close();
 });
 
+test('a new tab gets the token from an open tab, and another port does not', async () => {
+  const first = await openPage(browser, server, { path: '#/log' });
+  const context = first.context();
+  context.setDefaultTimeout(timeoutMs);
+  const open = async (url) => {
+    const tab = await context.newPage();
+    await tab.goto(url);
+    return tab;
+  };
+  const otherServer = await startServer([], daemon.environment);
+  try {
+    const otherPort = await open(`${otherServer.origin}/icon.svg`);
+    await otherPort.evaluate(() => {
+      window.received = [];
+      window.channel = new BroadcastChannel('session');
+      window.channel.onmessage = ({ data }) => window.received.push(data);
+      window.channel.postMessage('request');
+    });
+    await open(`${server.origin}/#token=expired`);
+    const second = await open(first.url());
+    await second.locator('.log .change').first().waitFor();
+    assert.deepEqual(await otherPort.evaluate(() => window.received), []);
+    assert.deepEqual(await context.cookies(), []);
+    assert.equal(await second.evaluate(() => localStorage.length), 0);
+    for (const tab of [first, second]) await tab.close();
+    await (await open(server.origin)).getByText('Open the full URL').waitFor();
+  } finally {
+    await context.close();
+    await otherServer.stop();
+  }
+});
+
 test('reports a stopped server and reconnects after a restart', async () => {
   const { port } = new URL(server.origin);
   await page.locator('.change').first().waitFor();

@@ -4,6 +4,7 @@ import {
   followHistory,
   hostName,
   isExternalRepository,
+  shareToken,
   storeTokenFromUrl,
   useHasPainted,
   useQuery,
@@ -160,4 +161,8 @@ function App() {
 storeTokenFromUrl();
 // The user may paste the URL of a restarted server, with a new token, into the same tab.
 addEventListener('hashchange', () => storeTokenFromUrl() && location.reload());
-render(html`<${App} />`, document.body);
+const noTokenTimer = setTimeout(() => render(html`<${Unauthorised} />`, document.body), 500);
+shareToken().then(() => {
+  clearTimeout(noTokenTimer);
+  render(html`<${App} />`, document.body);
+});

@@ -3,17 +3,45 @@
 import { useEffect, useLayoutEffect, useState } from './preact.js';
 import { withTimeZone } from './time.js';
 
+const sessionKeys = ['token', 'host', 'copy'];
+const storeSession = (session) =>
+  sessionKeys.forEach((key) => sessionStorage.setItem(key, session[key] ?? ''));
+const authorisation = (token) => ({ Authorization: `Bearer ${token ?? ''}` });
+
 /// Moves the parameters of the URL that `vxs web` prints (#host=xen1&token=…) into session storage,
 /// which is private to this tab. Returns false if the URL has no token.
 export function storeTokenFromUrl() {
   const params = new URLSearchParams(location.hash.slice(1));
   if (!params.has('token')) return false;
-  sessionStorage.setItem('token', params.get('token'));
-  sessionStorage.setItem('host', params.get('host') ?? '');
-  sessionStorage.setItem('copy', params.get('copy') ?? '');
+  storeSession(Object.fromEntries(params));
   history.replaceState(null, '', '#/');
   return true;
 }
+
+/// Passes the token between the open tabs of this origin, so that a link works in a new tab. The
+/// promise resolves once this tab has a token. A cookie would also reach servers on other ports of
+/// localhost, and local storage would keep the token for the next program that uses this port.
+export function shareToken() {
+  const channel = new BroadcastChannel('session');
+  const hasToken = () => Boolean(sessionStorage.getItem('token'));
+  return new Promise((resolve) => {
+    channel.onmessage = async ({ data }) => {
+      if (data === 'request') {
+        if (hasToken()) channel.postMessage({ ...sessionStorage });
+      } else if (!hasToken()) {
+        // The other tab may be left over from an earlier server.
+        const request = { method: 'HEAD', headers: authorisation(data.token) };
+        const response = await fetch('/api/status', request).catch(() => null);
+        if (!response?.ok) return;
+        storeSession(data);
+        resolve();
+      }
+    };
+    if (hasToken()) resolve();
+    else channel.postMessage('request');
+  });
+}
+
 export const hostName = () => sessionStorage.getItem('host') ?? '';
 /// Returns true if the history comes from --repository rather than from the host's own daemon.
 export const isExternalRepository = () => Boolean(sessionStorage.getItem('copy'));
@@ -76,7 +104,7 @@ function apiUrl(command, fields) {
 /// unreachable.
 export async function* streamRows(command, fields = {}, signal = undefined) {
   const response = await fetch(apiUrl(command, fields), {
-    headers: { Authorization: `Bearer ${sessionStorage.getItem('token') ?? ''}` },
+    headers: authorisation(sessionStorage.getItem('token')),
     signal,
   });
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
