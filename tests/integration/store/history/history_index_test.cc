@@ -187,6 +187,25 @@ TEST_F(HistoryIndexTest, PruningKeepsEveryKeyThatMayTouchPath) {
   }
 }
 
+TEST_F(HistoryIndexTest, SeekingAgreesWithDecodingInAnyOrder) {
+  add_random_records(1500);
+  reopen();
+  run_maintenance(*writer);
+  std::size_t largest = 0;
+  for (const std::string& name : index_files()) {
+    const auto part = store::IndexPart::parse(*env->read_file(index_directory() + '/' + name));
+    const auto stamps = part->stamps();
+    largest = std::max(largest, stamps.size());
+    const auto end = part->newest_seq() + 2;
+    for (std::uint64_t i = 0; i < end; ++i) {
+      const auto seq = end - 1 - i * 7919 % end;
+      const auto later = std::ranges::count_if(stamps, [&](auto stamp) { return stamp.seq > seq; });
+      ASSERT_EQ(part->count_after(seq), static_cast<std::size_t>(later)) << seq;
+    }
+  }
+  EXPECT_GT(largest, 512U) << "the part needs several seek points";
+}
+
 // A snapshot has only this key, and creates the special nodes too.
 TEST(KeyPruning, Bug_KeepsRootForSpecialNodes) {
   EXPECT_EQ(store::prune_outside({store::CommitKey::Kind::kSubtree, "/"}, "@releaseDomain"),

@@ -55,6 +55,15 @@ class OfflineWebTest(unittest.TestCase):
             for row in get(f"{origin}/api/{query}", token):
                 self.assertNotRegex(row.get("error", "") + row.get("note", ""), "daemon|socket")
 
+    def test_private_instance_uses_a_port(self):
+        state = pathlib.Path(self.environment["XENSTORED_RUNDIR"], "state")
+        state.mkdir(parents=True)
+        pathlib.Path(self.arguments[1]).rename(state / "history.git")
+        with subprocess.Popen([VXS, "--json", "web"], env=self.environment, stdout=subprocess.PIPE) as server:
+            line = server.stdout.readline()
+            server.terminate()
+        self.assertRegex(json.loads(line)["ssh_command"], r"-L (\d+):localhost:\1 ")
+
     def test_two_servers_have_their_own_ports_and_tokens(self):
         (first, token), (second, _) = self.serve(), self.serve()
         self.assertTrue(get(f"{first}/api/vms", token))
