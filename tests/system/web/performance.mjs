@@ -109,9 +109,9 @@ const queries = {
   'neighbouring revisions compared': (i) => ['diff', { from: seq(i) - 1, to: seq(i) }],
   'VM diagnosis': (i) => ['why', { vm: vm(i) }],
   'comparison of two starts': (i) => ['diff', { starts: 1, from: vm(i), to: vm(0) }],
-  'recent changes of a VM': (i) => ['log', { vm: vm(i), limit: 15 }],
+  'recent changes of a VM': (i) => ['log', { vm: vm(i), changes: 1, limit: 15 }],
   'newest changes': () => ['log', { graph: 1, limit: 200 }],
-  'changes by path': (i) => ['log', { path: `/local/domain/${3 + i}`, limit: 20 }],
+  'changes by path': (i) => ['log', { path: `/local/domain/${3 + i}`, changes: 1, limit: 20 }],
   'changes by writer': (i) => ['log', { by: vm(i), limit: 200 }],
   'changes by value': (i) => ['log', { value: `xenbr${i % 5}`, limit: 10 }],
   'permission changes': () => ['log', { op: 'perms', limit: 200 }],
@@ -121,7 +121,13 @@ const queries = {
   'VMs at a revision': (i) => ['ls', { at: seq(i), path: '/local/domain', depth: 2 }],
   'current value of a node': () => ['read', { at: 'now', path: '/tool/seldom' }],
   'failed transactions': () => ['log', { failed: 1, limit: 200 }],
-  overwrites: () => ['log', { overwrites: 1, limit: 200 }],
+  races: () => ['log', { races: 1, limit: 200 }],
+  'open transactions': () => ['top', { grouping: 'transactions', limit: 50 }],
+  'log with watches': (i) => ['log', { path: '/', graph: 1, until: seq(i), limit: 200 }],
+  'log of a path': (i) => ['log', { path: `/local/domain/${3 + i}`, graph: 1, limit: 200 }],
+  'log of two VMs': (i) => ['log', `vm=${vm(i)}&vm=${vm(0)}&graph=1&limit=400`],
+  'log of two clients': (i) => ['log', `by=${vm(i)}&by=xl&graph=1&limit=400`],
+  'nodes by name': () => ['log', { path: '/**/seldom', op: 'create', limit: 10 }],
   'changes around a transaction': (i) => ['log', { graph: 1, until: seq(i), limit: 400 }],
   'top writers': () => ['top', { grouping: 'clients', limit: 50 }],
   'top commands': () => ['top', { grouping: 'commands', limit: 100 }],
@@ -145,7 +151,7 @@ test('each query completes within 100 ms', async () => {
       assert.ok(
         name === 'other hosts' ||
           error === undefined ||
-          (name === 'overwrites' && error.startsWith('no ')),
+          (name === 'races' && error.startsWith('no ')),
         `${name}: ${error}`,
       );
       results.push(result);

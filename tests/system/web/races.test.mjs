@@ -5,6 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import {
   assertAccessible,
+  eventually,
   openPage,
   startBrowser,
   startDaemon,
@@ -157,7 +158,7 @@ test('a filter keeps the causes of the transactions that it selects', async () =
 });
 
 test('a branch in the log spans exactly the concurrent changes', async () => {
-  await page.goto(`${server.origin}/#/log?path=/pool`);
+  await page.goto(`${server.origin}/#/log?path=/pool&by=xl,libvirtd`);
   await see('.log .change', /create.*owner/);
   const branches = await page
     .locator('.log .change')
@@ -180,4 +181,137 @@ test('an aborted transaction appears without a reload', async () => {
   await xl.write('/pool/draft', '1');
   await xl.end('F');
   await see('.race', /aborted.*\/pool\/draft/);
+});
+
+/// Loads a route afresh, once the history has all changes.
+async function load(route) {
+  await daemon.waitForHistory();
+  await page.goto(`${server.origin}/icon.svg`);
+  await page.goto(`${server.origin}/#/${route}`);
+}
+
+test('the start page of a history without VMs is the Log', async () => {
+  await load('');
+  await see('.log .change');
+  await page.locator('#views a', { hasText: 'Timeline' }).click();
+  await see('.placeholder', 'No VMs yet');
+});
+
+test('an open transaction is listed, and then marked as never successful', async () => {
+  const stuck = await daemon.connect('stuckd');
+  await stuck.start();
+  await stuck.write('/stuck', await stuck.read('/stuck'));
+  await load('transactions');
+  await see('.open-transactions', /stuckd.*open for .*2 requests, 1 write, last path \/stuck/);
+  await xl.write('/stuck', 'first');
+  assert.equal(await stuck.end(), 'EAGAIN');
+  await see('.races .race', /stuckd.*no successful retry/);
+  await see('.races .race', /retry succeeded.*\/pool\/count/);
+  await page.locator('.open-transactions').waitFor({ state: 'detached' });
+  await stuck.start();
+  await load('transactions');
+  for (const selector of ['.open-transactions', '.gave-up', '.marks']) await see(selector);
+  await assertAccessible(page);
+  await stuck.end('F');
+});
+
+test("repeats never collapse across another client's change to the node", async () => {
+  const sizes = (entries) =>
+    page.evaluate(async (list) => {
+      const { groupRepeats } = await import('./changes.js');
+      const rows = list.map(([client, path = '/a/b', op = 'write']) => ({
+        author: 'sh',
+        client,
+        op,
+        paths: [path],
+      }));
+      return groupRepeats(rows).map((group) => group.length);
+    }, entries);
+  const run = Array(5).fill(['sh[1]']);
+  assert.deepEqual(await sizes([...run, ['sh[2]', '/a/bc'], ...run]), [10, 1]);
+  for (const other of [['sh[2]'], ['sh[2]', '/a', 'rm'], ['sh[2]', '/', 'watch']])
+    assert.deepEqual(await sizes([...run, other, ...run]), [5, 1, 5]);
+  for (let i = 1; i <= 8; ++i)
+    for (const client of [xl, libvirtd]) await client.write('/refcount', i);
+  for (const [filter, count] of [
+    ['', 16],
+    ['&by=xl', 8],
+    ['&by=xl&by=libvirtd', 16],
+  ]) {
+    await load(`log?path=/refcount${filter}`);
+    await see('.change', 'create');
+    assert.equal(await page.locator('.change').count(), count, filter);
+  }
+  await see('.filters .command', '--by=xl --by=libvirtd');
+});
+
+test('a suspicion is shown in the list, the lanes, the panel and the log', async () => {
+  let row;
+  let count = 0;
+  await eventually('two writes within 100 ms', async () => {
+    await Promise.all([xl, libvirtd].map((client) => client.write('/close', ++count)));
+    [row] = await query('log', '--races', '/close');
+    return row?.races;
+  });
+  const [race] = row.races;
+  await load(`transactions?change=${row.seq}`);
+  await see('.race.open', `suspicion: replaced #${race.seq}`);
+  await see(`.is-suspicion .arrow[data-from="${race.seq}"][data-to="${row.seq}"]`);
+  await see('aside .outcome', race.message);
+  await assertAccessible(page);
+  await page.locator('aside .outcome a', { hasText: '/close' }).click();
+  await see('.log .change.open', 'suspicion');
+});
+
+test('watches, refusals and omissions are in order with the changes', async () => {
+  const waiter = await daemon.connect('waiter');
+  await xl.write('/job/state', 'done');
+  await waiter.watch('/job/state');
+  assert.equal(await waiter.write('/job/eth0.100', '1'), 'EINVAL');
+  await waiter.unwatch('/job/state');
+  await xl.rm('/job');
+  await load('log?path=/job');
+  await see('.change', 'create');
+  const rows = await query('log', '/job');
+  assert.deepEqual(
+    rows.map(({ op }) => op),
+    ['rm', 'unwatch', 'refused', 'watch', 'create'],
+  );
+  assert.deepEqual(
+    await page.locator('.change .seq').allInnerTexts(),
+    rows.map(({ seq }) => `#${seq}`),
+  );
+  await show(rows[3].seq, '&path=/job');
+  const positions = await Promise.all(
+    rows.map(async ({ seq }) => (await mark(seq).boundingBox()).x),
+  );
+  assert.deepEqual(
+    positions,
+    [...positions].sort((a, b) => b - a),
+  );
+  await see('aside dl', /waiter.*Watched\/job\/state/);
+  await assertAccessible(page);
+  await page.locator('.marks .mark.is-rejected').click();
+  await see('aside dl', /WRITE \/job\/eth0\.100.*EINVAL/);
+  for (let i = 0; i < 100; ++i) await waiter.write('/job/eth0.100', '1');
+  await load('transactions?by=waiter');
+  await see('.marks .mark.is-omitted');
+});
+
+test('a link scrolls to an old change, even within a group of repeats', async () => {
+  const { seq } = (await query('log', '--changes', '/noise')).at(-20);
+  await load(`log?change=${seq}`);
+  await page.waitForFunction(
+    () => document.querySelector('.change.open')?.getBoundingClientRect().bottom <= innerHeight,
+  );
+  await page.getByText('Show the newest changes').click();
+  await see('.log .change', '/pool/owner');
+});
+
+test('search finds a node by its name, and opens a commit by its ID', async () => {
+  await load('search?q=owner');
+  await see('section:has(h2:has-text("Nodes")) .change', '/pool/owner');
+  const [{ seq, commit }] = await query('log', '--overwrites');
+  await load(`search?q=${commit.slice(0, 10)}`);
+  await see('aside h2', `#${seq}`);
 });

@@ -313,3 +313,29 @@ testRecording(
     }
   },
 );
+
+testRecording(
+  'a denial shows the permissions, and links to the change that set them',
+  'vxenstored/refusals.fast-export',
+  async ({ page, see, show, query }) => {
+    const { seq } = (await query('log', '--op=refused')).find(
+      ({ refusal }) => refusal?.error === 'EACCES' && refusal.request === 'WRITE',
+    );
+    const [
+      {
+        details: { denial },
+      },
+    ] = await query('show', String(seq));
+    await show(`transactions?change=${seq}`);
+    await see('.mark.is-rejected[aria-current]');
+    await see('aside dl', `Denied by${denial.path}Permissionsowner: dom`);
+    await assertAccessible(page);
+    await (await see('aside dd a', denial.set_by)).click();
+    await see('aside h2', `#${denial.set_seq}`);
+  },
+);
+
+testRecording('a device is interrupted by the failure of another', basic, async ({ see, show }) => {
+  await show('timeline?vm=vm02');
+  await see('aside .device summary', 'xvda setup interrupted');
+});

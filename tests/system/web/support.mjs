@@ -61,7 +61,7 @@ export async function assertAccessible(page) {
 /// Connects a minimal Xenstore client, which the history records under the command `name`. Its
 /// methods return the reply or the name of the error.
 async function connectClient(socketPath, name) {
-  const [READ, WATCH, START, END, WRITE, WATCH_EVENT] = [2, 4, 6, 7, 11, 15];
+  const [READ, WATCH, UNWATCH, START, END, WRITE, RM, WATCH_EVENT] = [2, 4, 5, 6, 7, 11, 13, 15];
   const socket = net.connect(socketPath).on('error', () => {});
   let transaction = 0;
   let input = Buffer.alloc(0);
@@ -87,6 +87,8 @@ async function connectClient(socketPath, name) {
   return {
     read: (path) => request(READ, `${path}\0`),
     write: (path, value) => request(WRITE, `${path}\0${value}`),
+    rm: (path) => request(RM, `${path}\0`),
+    unwatch: (path) => request(UNWATCH, `${path}\0token\0`),
     watch: (path) => request(WATCH, `${path}\0token\0`),
     start: async () => (transaction = Number(await request(START, '\0'))),
     end: (flag = 'T') => request(END, `${flag}\0`).finally(() => (transaction = 0)),

@@ -1,8 +1,17 @@
 // Lists of changes and of changed nodes, and the panel that shows one commit.
 import { useQuery } from './client.js';
 import { GraphCell } from './graph.js';
-import { html, useState } from './preact.js';
-import { collisionsOf, describeOutcome, isAttempt, kindOf, kinds } from './races.js';
+import { html, useLayoutEffect, useState } from './preact.js';
+import {
+  counterpartsOf,
+  describeOutcome,
+  isAttempt,
+  isWatch,
+  kindOf,
+  kinds,
+  nameRace,
+  raceClass,
+} from './races.js';
 import { routeUrl, urlWith } from './route.js';
 import { parseVmLabel } from './vms.js';
 import {
@@ -17,8 +26,11 @@ import {
   Attempts,
   MatchingWatches,
   Outcome,
+  Races,
+  RefusalFacts,
   Requests,
   TransactionFacts,
+  WatchFacts,
 } from './transaction_details.js';
 import {
   classes,
@@ -34,7 +46,7 @@ import {
 import { explainPermissions, isErrorValue, parseDevicePath } from './xen.js';
 
 /// Returns the revision that identifies a change for `vxs show`.
-const revisionOf = (row) => String(row.seq ?? row.commit);
+export const revisionOf = (row) => String(row.seq ?? row.commit);
 const dayOf = (row) => formatDate(parseTime(row.time));
 
 /// The description of a shutdown is its `Domain-Event:` trailer, which is a stored format.
@@ -53,23 +65,38 @@ const describe = ({ op, description }) =>
 
 const minRepeats = 5;
 
-/// Groups the writes that one author repeats to the same nodes on one day, such as a counter, at
-/// the position of the newest. Returns an array of groups, each an array of changes. Errors, races
-/// and the steps of a device's handshake are never grouped.
-export function groupRepeats(rows) {
+const isWithin = (path, root) => root === '/' || `${path}/`.startsWith(`${root}/`);
+
+/// Groups the writes that one client repeats to the same nodes on one day, such as a counter, at
+/// the position of the newest. Returns an array of groups, each an array of changes. Any other
+/// entry for one of the nodes ends a group. Errors, races and the steps of a device's handshake are
+/// never grouped. Set `isVmLog` if `rows` lacks other clients' writes outside a VM's own nodes.
+export function groupRepeats(rows, isVmLog) {
   const repeats = new Map();
-  const causes = new Set(rows.flatMap(collisionsOf).map(({ seq }) => seq));
+  const causes = new Set(rows.flatMap(counterpartsOf).map(({ seq }) => seq));
   const isInRace = (row) =>
-    isAttempt(row) || row.transaction?.is_merge || row.transaction?.attempt || causes.has(row.seq);
+    isAttempt(row) ||
+    row.transaction?.is_merge ||
+    row.transaction?.attempt ||
+    row.races?.length > 0 ||
+    causes.has(row.seq);
   const groupOf = rows.map((row) => {
-    if (
+    const isAlone =
       row.op !== 'write' ||
       isFailure(row) ||
       isInRace(row) ||
-      row.paths.some((path) => parseDevicePath(path).key)
-    )
-      return [row];
-    const key = JSON.stringify([dayOf(row), row.author, row.paths]);
+      row.paths.some(
+        (path) =>
+          parseDevicePath(path).key ||
+          (isVmLog && row.domid > 0 && !isWithin(path, `/local/domain/${row.domid}`)),
+      );
+    const key = isAlone ? null : JSON.stringify([dayOf(row), row.client, row.paths]);
+    const roots = row.op === 'gap' ? ['/'] : row.paths;
+    for (const [other, [{ paths }]] of repeats) {
+      if (other !== key && paths.some((path) => roots.some((root) => isWithin(path, root))))
+        repeats.delete(other);
+    }
+    if (isAlone) return [row];
     if (!repeats.has(key)) repeats.set(key, []);
     repeats.get(key).push(row);
     return repeats.get(key);
@@ -79,18 +106,24 @@ export function groupRepeats(rows) {
   );
 }
 
-/// Labels a transaction that failed, overwrote a change or is a retry.
+/// Labels a transaction that failed, overwrote a change or is a retry, and any sign of a race.
 export function OutcomeTag({ row }) {
   const attempt = row.transaction?.attempt;
   const text = [attempt && `attempt ${attempt}`, describeOutcome(row)].filter(Boolean).join(': ');
-  return (
+  const races = (row.races ?? []).map(
+    (race) => html`
+      <b class=${`outcome-tag ${raceClass(race)}`} title=${race.message}>${nameRace(race)}</b>${' '}
+    `,
+  );
+  return [
     text &&
-    html`
+      html`
       <b class=${`outcome-tag is-${kindOf(row)}`} title=${attempt && 'Retries are inferred'}>
         ${kinds[kindOf(row)][0]} ${text}
       </b>${' '}
-    `
-  );
+    `,
+    ...races,
+  ];
 }
 
 function ChangeRow({ row, cell, route }) {
@@ -114,6 +147,8 @@ function ChangeRow({ row, cell, route }) {
 
 function RepeatedChange({ rows, cell, route }) {
   const [isOpen, setOpen] = useState(false);
+  const hidesSelection = rows.slice(1).some((row) => revisionOf(row) === route.fields.change);
+  useLayoutEffect(() => void (hidesSelection && setOpen(true)), [hidesSelection]);
   const period = parseTime(rows[0].time) - parseTime(rows.at(-1).time);
   return html`
     <div class="repeats">
@@ -140,6 +175,13 @@ function RepeatedChange({ rows, cell, route }) {
 /// from groupRepeats(), and optionally `cells` from layOutGraph(). Clicking a row opens the side
 /// panel.
 export function ChangeList({ rows, groups = rows.map((row) => [row]), cells, route }) {
+  // A group keeps its key, and so stays open, while rows arrive at one end and leave at the other.
+  const counts = new Map();
+  const groupKey = (row) => {
+    const name = dayOf(row) + row.client + row.paths;
+    counts.set(name, (counts.get(name) ?? 0) + 1);
+    return `${name} ${counts.get(name)}`;
+  };
   return html`
     <div class="changes">
       ${groups.flatMap((group, i) => {
@@ -151,11 +193,12 @@ export function ChangeList({ rows, groups = rows.map((row) => [row]), cells, rou
             html`<h3 key=${`${day} ${i}`}>${day}</h3>`,
           group.length === 1
             ? html`
-                <${ChangeRow} key=${row.commit + row.seq} row=${row} cell=${cells?.[i]}
+                <${ChangeRow} key=${`${row.commit ?? row.connection} ${row.seq}`} row=${row}
+                  cell=${cells?.[i]}
                   route=${route} />
               `
             : html`
-                <${RepeatedChange} key=${day + row.author + row.paths} rows=${group}
+                <${RepeatedChange} key=${groupKey(row)} rows=${group}
                   cell=${cells?.[i]} route=${route} />
               `,
         ];
@@ -294,6 +337,7 @@ function ChangeDetails({ row, view }) {
   return html`
     <p class=${classes('subject', isFailure(row) && 'cause')}>${describe(row)}</p>
     <${Outcome} row=${row} />
+    <${Races} row=${row} />
     <dl>
       ${row.author && html`<dt>Author</dt><dd>${row.client ?? row.author}</dd>`}
       ${
@@ -305,8 +349,15 @@ function ChangeDetails({ row, view }) {
         html`<dt>Time</dt><dd>${formatDateTime(time)} <small>${zoneName(time)}</small></dd>`
       }
       ${row.transaction && html`<${TransactionFacts} row=${row} />`}
-      <dt>Commit</dt>
-      <dd><q class="commit" title=${row.commit}>${row.commit.slice(0, 12)}</q></dd>
+      ${row.refusal && html`<${RefusalFacts} row=${row} />`}
+      ${
+        isWatch(row)
+          ? html`<${WatchFacts} row=${row} />`
+          : html`
+              <dt>Commit</dt>
+              <dd><q class="commit" title=${row.commit}>${row.commit.slice(0, 12)}</q></dd>
+            `
+      }
       ${
         client.command &&
         html`
@@ -347,7 +398,11 @@ function ChangeDetails({ row, view }) {
       ${
         view !== 'transactions' &&
         row.seq &&
-        html`<a href=${routeUrl('transactions', { change: row.seq })}>Concurrent transactions</a>`
+        html`
+          <a href=${routeUrl('transactions', { change: row.seq, path: isWatch(row) ? '/' : '' })}>
+            Concurrent transactions
+          </a>
+        `
       }
     </p>
     ${row.transaction && html`<${Requests} row=${row} /><${Attempts} row=${row} />`}
@@ -374,6 +429,9 @@ function ChangeDetails({ row, view }) {
   `;
 }
 
+const nounOf = (row) =>
+  row.transaction ? 'Transaction' : row.refusal ? 'Refusal' : isWatch(row) ? 'Watch' : 'Change';
+
 /// The side panel that shows one commit.
 export function ChangePanel({ name, view }) {
   const {
@@ -386,8 +444,7 @@ export function ChangePanel({ name, view }) {
     <${Panel}
       kind="commit-panel"
       title=${
-        `${row?.transaction ? 'Transaction' : 'Change'} ` +
-        `${row?.seq ? `#${row.seq}` : name.slice(0, 12)}`
+        `${row ? nounOf(row) : 'Change'} ` + `${row?.seq ? `#${row.seq}` : name.slice(0, 12)}`
       }
       close=${urlWith({ change: '' })}
       tools=${html`<${Steppers} graph seq=${row?.seq} urlFor=${(change) => urlWith({ change })} />`}

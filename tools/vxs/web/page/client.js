@@ -250,7 +250,7 @@ export function useQuery(
       let lastUpdate = performance.now();
       try {
         for await (const row of streamRows(command, fields, controller.signal)) {
-          if (/^(ambiguous_time|expired|missing|omitted_attempts|watch_note)\//.test(row.schema))
+          if (/^(ambiguous_time|expired|missing|omitted_\w+|\w+_note)\//.test(row.schema))
             expired.push(row);
           else if (row.note === undefined) rows.push(row);
           else note = row.note;

@@ -5,8 +5,8 @@ import { Command } from './widgets.js';
 
 const textFields = [
   ['path', 'Path or pattern', '/tool/**'],
-  ['vm', 'VM', 'web1'],
-  ['by', 'Author', 'xl, 812 or web1'],
+  ['vm', 'VMs', 'web1, web2'],
+  ['by', 'Authors', 'xl, 812, web1'],
   ['value', 'Value contains', 'xenbr7'],
 ];
 const operations = [
@@ -21,11 +21,19 @@ const operations = [
   'uuid-changed',
   'released',
   'refused',
+  'watch',
+  'unwatch',
 ];
+
+/// A race has two sides, so some fields are lists, separated by commas.
+const parseField = (name, text) =>
+  text && ['vm', 'by'].includes(name) ? text.split(',').map((item) => item.trim()) : text;
 
 /// Returns the query parameters for the filters in `names` and the time range.
 export const filterOf = (route, names) =>
-  Object.fromEntries([...names, 'since', 'until'].map((name) => [name, route.fields[name]]));
+  Object.fromEntries(
+    [...names, 'since', 'until'].map((name) => [name, parseField(name, route.fields[name])]),
+  );
 
 export function Filters({ route, names, children }) {
   const filter = filterOf(route, names);
@@ -49,7 +57,7 @@ export function Filters({ route, names, children }) {
           ([name, label, example]) => html`
             <label key=${name}>
               ${label}
-              <input name=${name} defaultValue=${filter[name] ?? ''} placeholder=${example}
+              <input name=${name} defaultValue=${route.fields[name] ?? ''} placeholder=${example}
                 spellcheck=${false} autocomplete="off" />
             </label>
           `,
@@ -67,7 +75,7 @@ export function Filters({ route, names, children }) {
         `
       }
       <button>Apply</button>
-      ${names.some((name) => filter[name]) && html`<a href=${routeUrl(route.view)}>Clear</a>`}
+      ${names.some((name) => filter[name]) ? html`<a href=${routeUrl(route.view)}>Clear</a>` : html`<a href=${urlWith({ path: '/' })}>Show watches</a>`}
       ${children}
       <${Command} name="log" options=${{ graph: true, ...options }} operands=${[path]} />
     </form>

@@ -8,7 +8,7 @@ export const shortcuts = [
   ['↓ ↑ or j k', 'Next or previous row'],
   ['Enter', 'Open the selected row'],
   ['Esc', 'Close the menu, dialog or panel'],
-  ['n p', 'Transactions: select the next or previous transaction'],
+  ['n p', 'Transactions: select the next or previous transaction or race'],
   ['+ − 0', 'Charts: zoom in, zoom out, reset'],
   ['← →', 'Charts: pan. Tree slider: step. Log histogram: move, or select with Shift'],
   ['?', 'Show keyboard shortcuts'],

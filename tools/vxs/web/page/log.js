@@ -4,30 +4,56 @@ import { useQuery } from './client.js';
 import { filterOf, Filters } from './filters.js';
 import { layOutGraph } from './graph.js';
 import { Histogram } from './histogram.js';
-import { html, useEffect, useMemo, useState } from './preact.js';
+import { html, useEffect, useMemo, useRef, useState } from './preact.js';
 import { navigate, urlWith } from './route.js';
 import { zoneName } from './time.js';
 import { Expired, Placeholder } from './widgets.js';
 
+const pageSize = 200;
+
 function Changes({ filter, isCollapsed, route }) {
-  const [limit, setLimit] = useState(200);
-  const { rows, expired, error, isComplete } = useQuery('log', { ...filter, graph: 1, limit });
+  const [limit, setLimit] = useState(pageSize);
+  const [{ around, until }, setWindow] = useState({});
+  const { rows, expired, error, isComplete } = useQuery('log', {
+    ...filter,
+    until: until ?? filter.until,
+    graph: 1,
+    limit,
+  });
   const groups = useMemo(
-    () => (isCollapsed ? groupRepeats(rows) : rows.map((row) => [row])),
+    () => (isCollapsed ? groupRepeats(rows, Boolean(filter.vm)) : rows.map((row) => [row])),
     [rows, isCollapsed],
   );
   const graph = useMemo(() => layOutGraph(groups.map(([row]) => row)), [groups]);
-  const hasMore = isComplete && rows.length === limit;
+  const hasMore = isComplete && rows.length >= limit;
   // Look past a flood of repeats, within bounds, until there is a screenful of rows.
   const needsMore = hasMore && groups.length < 40 && limit < 600;
   useEffect(() => void (needsMore && setLimit(3 * limit)), [needsMore, limit]);
+  // A link may select a change that is not loaded.
+  const change = Number(route.fields.change);
+  const isOutside = (hasMore && change < rows.findLast((row) => row.seq)?.seq) || change > until;
+  if (isOutside && around !== change) setWindow({ around: change, until: change + pageSize / 2 });
+  const list = useRef();
+  const isLoaded = isComplete && rows.some((row) => row.seq === change);
+  useEffect(() => {
+    const row = list.current?.querySelector('.change.open');
+    row?.scrollIntoView({ block: 'nearest' });
+  }, [change, isLoaded]);
+  const newest =
+    until &&
+    html`
+      <button class="more" onClick=${() => setWindow({ around: change })}>
+        Show the newest changes
+      </button>
+    `;
   if (rows.length === 0)
     return html`
+      ${newest}
       <${Placeholder} error=${error} isComplete=${isComplete}
         emptyText="No changes match these filters in this time range." />
     `;
   return html`
-    <div style=${{ '--graph-width': `${graph.width}px` }}>
+    <div ref=${list} style=${{ '--graph-width': `${graph.width}px` }}>
       <div class="column-headers">
         <span class="seq">Seq</span>
         <span>Time <small>${zoneName()}</small></span>
@@ -35,6 +61,7 @@ function Changes({ filter, isCollapsed, route }) {
         <span>VM</span>
         <span>Change</span>
       </div>
+      ${newest}
       <${ChangeList} groups=${groups} cells=${graph.cells} route=${route} />
       <${Expired} ranges=${expired} />
       ${
@@ -48,13 +75,15 @@ function Changes({ filter, isCollapsed, route }) {
 export function Log({ route }) {
   const names = ['path', 'vm', 'by', 'value', 'op'];
   const filter = filterOf(route, names);
-  const isCollapsed = !route.fields.repeats;
+  // These filters can hide another client's write between two repeats.
+  const canCollapse = !(filter.by || filter.value || filter.op);
+  const isCollapsed = canCollapse && !route.fields.repeats;
   return html`
     <div class="view log">
       <h2 class="visually-hidden">Log</h2>
       <${Filters} route=${route} names=${names}>
         <label class="check">
-          <input type="checkbox" checked=${isCollapsed}
+          <input type="checkbox" checked=${isCollapsed} disabled=${!canCollapse}
             onChange=${() => navigate(urlWith({ repeats: isCollapsed ? 'all' : '' }))} />
           Collapse repeats
         </label>

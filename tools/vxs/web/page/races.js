@@ -1,5 +1,5 @@
-// Interprets the `transaction` of a commit object: its outcome, the changes that it collided with,
-// and the place of its start among the other changes.
+// Interprets an entry of the log: its outcome, the changes that it collided or raced with, and the
+// place of a transaction's start among the other entries.
 import { parseTime } from './time.js';
 
 /// The symbol and name of each result of kindOf(). The symbols make colour unnecessary.
@@ -13,10 +13,20 @@ export const kinds = {
   refused: ['⊘', 'Refused at commit'],
   unchanged: ['=', 'Succeeded without changes'],
   unknown: ['?', 'Not applied'],
+  suspicion: ['≈', 'Suspicion'],
+  rejected: ['!', 'Refused request'],
+  omitted: ['…', 'Omitted refusals'],
+  watch: ['◆', 'Watch'],
+  unwatch: ['◇', 'Unwatch'],
 };
 
-export function kindOf({ transaction }) {
-  if (!transaction) return 'change';
+export const isWatch = ({ op }) => op === 'watch' || op === 'unwatch';
+
+export function kindOf(row) {
+  const { transaction, refusal, races } = row;
+  if (isWatch(row)) return row.op;
+  if (refusal) return refusal.request === 'OMITTED' ? 'omitted' : 'rejected';
+  if (!transaction) return races?.some(({ kind }) => kind === 'suspicion') ? 'suspicion' : 'change';
   if (transaction.overwrites?.length > 0) return 'overwrite';
   return Object.hasOwn(kinds, transaction.outcome) ? transaction.outcome : 'unknown';
 }
@@ -29,6 +39,19 @@ export const isAttempt = ({ transaction }) =>
 /// {seq, client, time, path}. All fields except `path` can be null.
 export const collisionsOf = (row) =>
   row.conflicts_with ? [row.conflicts_with] : (row.transaction?.overwrites ?? []);
+
+/// Like collisionsOf(), but includes the changes that a suspicion or a note refers to.
+export const counterpartsOf = (row) => [...collisionsOf(row), ...(row.races ?? [])];
+
+const raceNames = {
+  suspicion: '≈ suspicion: replaced',
+  recreated: 'recreated after',
+  late_watch: 'registered after',
+  early_denial: 'denied before',
+};
+/// Returns a short form of the `message` of an element of `races`.
+export const nameRace = (race) => `${raceNames[race.kind] ?? 'close to'} ${nameChange(race)}`;
+export const raceClass = ({ kind }) => (kind === 'suspicion' ? 'is-suspicion' : 'is-note');
 
 /// Returns a number that all attempts of a retried transaction have in common.
 export const chainOf = (row) => row.transaction?.first_attempt_seq ?? row.seq;
@@ -52,8 +75,8 @@ export function describeOutcome(row) {
 /// Returns the index of the oldest row during which the transaction `rows[index]` is known to have
 /// been open, or `index` if there is none. `rows` is ordered oldest first.
 ///
-/// The start revision orders the start against changes to the tree. Failed attempts and domain
-/// events do not advance the revision, so only the start time orders it against those.
+/// The start revision orders the start against changes to the tree. Failed attempts, watches and
+/// domain events do not advance the revision, so only the start time orders it against those.
 export function firstOverlap(rows, index) {
   const {
     start_seq: startSeq,
@@ -68,7 +91,11 @@ export function firstOverlap(rows, index) {
     --i
   ) {
     const hasChangedTree =
-      rows[i].seq && !isAttempt(rows[i]) && !rows[i].refusal && rows[i].paths.length > 0;
+      rows[i].seq &&
+      !isAttempt(rows[i]) &&
+      !rows[i].refusal &&
+      !isWatch(rows[i]) &&
+      rows[i].paths.length > 0;
     if (hasChangedTree || parseTime(rows[i].time) > start) first = i;
   }
   return first;

@@ -4,7 +4,9 @@ import { useEffect, useState } from './preact.js';
 
 const parseRoute = () => {
   const [view, query = ''] = location.hash.replace(/^#\/?/, '').split('?');
-  return { view: view || 'timeline', fields: Object.fromEntries(new URLSearchParams(query)) };
+  const params = new URLSearchParams(query);
+  const fields = [...params.keys()].map((name) => [name, params.getAll(name).join()]);
+  return { view: view || 'timeline', fields: Object.fromEntries(fields) };
 };
 
 /// Returns the URL of a view. Empty fields are omitted. The time range (`since` and `until`) is

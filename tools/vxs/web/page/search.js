@@ -1,8 +1,8 @@
 // The Search view. Matches one search term against VMs, paths, commands, process IDs and values.
-import { ChangeList } from './changes.js';
+import { ChangeList, revisionOf } from './changes.js';
 import { useQuery } from './client.js';
-import { html } from './preact.js';
-import { routeUrl } from './route.js';
+import { html, useEffect } from './preact.js';
+import { routeUrl, urlWith } from './route.js';
 import { useMatchingNames } from './search_box.js';
 import { instanceKey, VmCard } from './vms.js';
 import { Expired, Placeholder } from './widgets.js';
@@ -31,6 +31,21 @@ function ChangeResults({ title, query, route }) {
       <${Expired} ranges=${expired} />
     </section>
   `;
+}
+
+/// Opens the commit whose ID starts with `id`, if there is one.
+function CommitResult({ id, route }) {
+  const { rows } = useQuery('show', { commit: id }, { isImmutable: true });
+  // A number may also have been read as a sequence number.
+  const matches = rows.filter((row) => row.commit?.startsWith(id));
+  const change = matches[0] && revisionOf(matches[0]);
+  useEffect(() => {
+    if (change && !route.fields.change) location.replace(urlWith({ change }));
+  }, [change]);
+  return (
+    change &&
+    html`<section><h2>Commit</h2><${ChangeList} rows=${matches} route=${route} /></section>`
+  );
 }
 
 const cards = (rows) =>
@@ -72,7 +87,7 @@ export function Search({ route }) {
     return html`
       <div class="view search">
         <p class="placeholder">
-          Search for a VM, path, command, process ID, value or change (#86).
+          Search for a VM, path, node name, command, process ID, value, change (#86) or commit ID.
         </p>
       </div>
     `;
@@ -88,6 +103,10 @@ export function Search({ route }) {
   return html`
     <div class="view search">
       ${
+        /^[\da-f]{7,40}$/i.test(text) &&
+        html`<${CommitResult} id=${text.toLowerCase()} route=${route} />`
+      }
+      ${
         isPath &&
         html`
           <${ChangeResults} title="Changes at or below this path" query=${{ path: text }}
@@ -100,6 +119,14 @@ export function Search({ route }) {
         html`
           <${ChangeResults} title="Changes by this VM or command" query=${{ by: text }}
             route=${route} />
+        `
+      }
+      ${
+        !isPath &&
+        !text.includes('/') &&
+        html`
+          <${ChangeResults} title="Nodes created with this name"
+            query=${{ path: `/**/${text}`, op: 'create' }} route=${route} />
         `
       }
       ${

@@ -4,7 +4,7 @@ import { Chart } from './chart.js';
 import { useQuery } from './client.js';
 import { html, useEffect, useMemo, useRef, useState } from './preact.js';
 import { rangeOf } from './range.js';
-import { urlWith } from './route.js';
+import { routeUrl, urlWith } from './route.js';
 import { parseTime } from './time.js';
 import { VmPanel } from './vm_panel.js';
 import { instanceKey, VmCard } from './vms.js';
@@ -74,6 +74,11 @@ export function Timeline({ route }) {
     { since, limit },
     { keepsRows: true },
   );
+  // Without VMs, the start page is the Log.
+  const isEmpty = isComplete && rows.length === 0 && (!error || error.status === 404);
+  useEffect(() => {
+    if (isEmpty && ['', '#/'].includes(location.hash)) location.replace(routeUrl('log'));
+  }, [isEmpty, route]);
   const diagnosis = useQuery(vm ? 'why' : null, { vm, at });
   const inRange = useMemo(
     () => rows.filter((instance) => !(parseTime(instance.start_time) > rangeOf({ until }).to)),

@@ -5,7 +5,7 @@
 import { useGestures, useKeys, useSize } from './gestures.js';
 import { toPercent } from './lanes.js';
 import { html, useEffect, useMemo, useRef, useState } from './preact.js';
-import { collisionsOf, describeOutcome, kinds } from './races.js';
+import { collisionsOf, describeOutcome, kinds, nameRace } from './races.js';
 import { navigate, urlWith } from './route.js';
 import { formatDate, formatDuration, formatMicroseconds, parseTime } from './time.js';
 import {
@@ -62,7 +62,7 @@ function Minimap({ marks, controls: { bounds, range, centre } }) {
   const paths = useMemo(
     () =>
       Object.keys(kinds).map((kind) => {
-        const top = { change: 7, committed: 5 }[kind] ?? 1;
+        const top = { change: 7, watch: 7, unwatch: 7, committed: 5 }[kind] ?? 1;
         const lines = [...marks.values()]
           .filter((mark) => mark.kind === kind)
           .map((mark) => `M${toPercent(whole, mark.to)} ${top}V10`);
@@ -100,13 +100,20 @@ function Mark({ mark, place: { y, next }, x, width, isSelected, isRelated }) {
   const duration =
     transaction &&
     (mark.startTime ? formatMicroseconds(transaction.duration_us) : 'start time not recorded');
-  const title = [`#${row.seq} ${caption}`, `by ${client}`, describeOutcome(row), duration]
+  const title = [
+    `#${row.seq} ${caption}`,
+    `by ${client}`,
+    describeOutcome(row),
+    ...(row.races ?? []).map(nameRace),
+    duration,
+  ]
     .filter(Boolean)
     .join('; ');
   const room =
     next?.row.transaction?.retry_of_seq === row.seq
       ? 0
       : (next ? x(next.from) : width) - right - 18;
+  const isSymbol = !transaction && kind !== 'change';
   const isCaptionInside = right - left - 60 > Math.max(room, 50);
   return html`
     <a
@@ -114,6 +121,7 @@ function Mark({ mark, place: { y, next }, x, width, isSelected, isRelated }) {
         'mark',
         `is-${kind}`,
         transaction && !mark.startTime && 'no-start',
+        isSymbol && 'symbol',
         isRelated && 'related',
       )}
       data-seq=${row.seq}
@@ -123,7 +131,7 @@ function Mark({ mark, place: { y, next }, x, width, isSelected, isRelated }) {
       aria-current=${isSelected ? 'true' : null}
       style=${transaction ? { top: y, left, width: right - left } : { top: y, left: right }}
     >
-      ${right - left > 14 && kinds[kind][0]}
+      ${(isSymbol || right - left > 14) && kinds[kind][0]}
       ${right - left > 18 + 7 * `#${row.seq}`.length && ` #${row.seq}`}
       ${isCaptionInside && ` ${caption}`}
     </a>
@@ -166,7 +174,7 @@ function Arrows({ marks, places, x, related }) {
               .map((cause) => {
                 const sign = Math.sign(y - places.get(cause).y) || 1;
                 const [x1, y1, y2] = [clamp(cause.to), places.get(cause).y, y - 15 * sign];
-                const x2 = Math.max(x1, clamp(mark.to) - 3);
+                const x2 = mark.row.transaction ? Math.max(x1, clamp(mark.to) - 3) : clamp(mark.to);
                 return html`
                   <path
                     class="arrow"
@@ -238,6 +246,9 @@ const legend = {
   aborted: 'not applied',
 };
 
+/// These kinds are in the legend only while they are visible.
+const rareKinds = ['suspicion', 'rejected', 'omitted', 'watch', 'unwatch'];
+
 const Legend = ({ visible }) => html`
   <p class="legend">
     ${Object.entries(legend).map(
@@ -245,6 +256,13 @@ const Legend = ({ visible }) => html`
         <span><i class=${`mark is-${kind}`}>${kinds[kind][0]}</i>${text}</span>
       `,
     )}
+    ${rareKinds
+      .filter((kind) => visible.some((mark) => mark.kind === kind))
+      .map(
+        (kind) => html`
+        <span><i class=${`mark is-${kind}`}>${kinds[kind][0]}</i>${kinds[kind][1].toLowerCase()}</span>
+      `,
+      )}
     <span><i class="retry" />retry (inferred)</span>
     ${
       visible.some((mark) => mark.row.transaction && !mark.startTime) &&
@@ -255,11 +273,11 @@ const Legend = ({ visible }) => html`
   </p>
 `;
 
-/// Selects the transaction before or after `focus`, or `focus` itself if nothing is selected.
+/// Selects the transaction or race before or after `focus`, or `focus` if nothing is selected.
 function step(all, focus, selected, direction) {
   const candidates = all.filter(
     (mark) =>
-      mark.row.transaction &&
+      (mark.row.transaction || mark.row.races?.length > 0) &&
       (direction * (mark.row.seq - focus.row.seq) > 0 || (mark === focus && !selected)),
   );
   const target = candidates.at(direction > 0 ? 0 : -1);
@@ -276,7 +294,7 @@ export function TransactionChart({ rows, selectedSeq, axis, older, newer }) {
   const selected = marks.get(selectedSeq);
   const focus =
     selected ??
-    all.findLast(({ row }) => collisionsOf(row).length > 0) ??
+    all.findLast(({ row, kind }) => kind === 'suspicion' || collisionsOf(row).length > 0) ??
     all.findLast(({ row }) => row.transaction) ??
     all.at(-1);
   const related = useMemo(

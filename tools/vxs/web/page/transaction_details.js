@@ -1,11 +1,19 @@
-// The parts of the change panel that describe a transaction and the matching watches. `row` is the
-// result of `vxs show`.
+// The parts of the change panel that describe a transaction, a race, a refusal or watches. `row` is
+// the result of `vxs show`.
 import { useQuery } from './client.js';
 import { html, useLayoutEffect, useRef, useState } from './preact.js';
-import { collisionsOf, describeOutcome, isAttempt, kindOf, kinds, nameChange } from './races.js';
+import {
+  collisionsOf,
+  describeOutcome,
+  isAttempt,
+  kindOf,
+  kinds,
+  nameChange,
+  raceClass,
+} from './races.js';
 import { routeUrl, urlWith } from './route.js';
 import { formatMicroseconds, formatTime, parseTime } from './time.js';
-import { classes, Command, Expired, formatCount, Placeholder } from './widgets.js';
+import { classes, Command, Expired, formatCount, Permissions, Placeholder } from './widgets.js';
 
 const maxListedWatches = 500;
 
@@ -48,7 +56,60 @@ export function Outcome({ row }) {
   `;
 }
 
-/// Rows for the panel's description list.
+const NodeLogLink = ({ path, seq }) => html`
+  <a href=${routeUrl('log', { path, change: seq })} title="Show the log of this path">
+    <q>${path}</q>
+  </a>
+`;
+
+/// Shows the suspicions and notes, with links to the other side.
+export const Races = ({ row }) =>
+  row.races.map(
+    (race) => html`
+      <section class=${`outcome ${raceClass(race)}`}>
+        <h3>${race.kind === 'suspicion' ? kinds.suspicion.join(' ') : 'Note'}</h3>
+        <p>${race.message}</p>
+        <p>
+          See <${ChangeLink} change=${race} />, or the log of${' '}
+          <${NodeLogLink} path=${race.path} seq=${row.seq} />
+        </p>
+      </section>
+    `,
+  );
+
+/// Rows for the panel's description list, like the next two components.
+export const WatchFacts = ({ row }) => html`
+  <dt>Watched</dt>
+  <dd>${row.paths.map((path) => html`<div><${NodeLogLink} path=${path} seq=${row.seq} /></div>`)}</dd>
+  <dt>Connection</dt>
+  <dd>
+    <${RegisteredWatches} key=${row.seq} at=${row.seq} by=${row.client}>${row.connection}<//>
+  </dd>
+`;
+
+export function RefusalFacts({ row }) {
+  const { request, path, error, quota, limit } = row.refusal;
+  const denial = row.details?.denial;
+  if (kindOf(row) === 'omitted') return null; // The description has the count and the subtree.
+  return html`
+    <dt>Request</dt>
+    <dd><q>${request} ${path}</q></dd>
+    <dt>Error</dt>
+    <dd>${error}${quota && `, quota ${quota}${limit === null ? '' : ` (limit ${limit})`}`}</dd>
+    ${
+      denial &&
+      html`
+        <dt>Denied by</dt>
+        <dd><${NodeLogLink} path=${denial.path} seq=${row.seq} /></dd>
+        <dt>Permissions</dt>
+        <dd><${Permissions} text=${denial.permissions} /></dd>
+        <dt>Set in</dt>
+        <dd><${ChangeLink} change=${{ seq: denial.set_seq, client: denial.set_by }} /></dd>
+      `
+    }
+  `;
+}
+
 export function TransactionFacts({ row }) {
   const {
     id,
@@ -205,19 +266,20 @@ function RegisteredWatches({ at, by, children }) {
 export function MatchingWatches({
   row: {
     seq,
-    watches: { coverage, matches, notes },
+    watches: { coverage, matches, denied, notes },
   },
 }) {
   if (coverage === 'not_recorded')
     return html`<h3>Matching watches</h3><p class="muted">Not recorded.</p>`;
   return html`
     <h3>Matching watches <small>delivery is not recorded</small></h3>
-    ${matches.length === 0 && html`<p class="muted">No recorded watch matched.</p>`}
-    ${matches.map(
+    ${matches.length + denied.length === 0 && html`<p class="muted">No recorded watch matched.</p>`}
+    ${[...matches, ...denied].map(
       (watch) => html`
         <${RegisteredWatches} at=${seq} by=${watch.client}>
           ${watch.client}${' '}
           <${WatchedPath} watch=${watch} />
+          ${denied.includes(watch) && html` <b class="error">not fired: no read permission</b>`}
         <//>
       `,
     )}

@@ -1,7 +1,7 @@
 // Geometry of the Transactions view. A mark is {row, kind, client, from, to, startTime}: a bar for
 // a transaction, or a point for any other change. Positions are in the units of the axis, which are
 // milliseconds on the time axis, and pixels at the initial zoom on the order axis.
-import { chainOf, collisionsOf, firstOverlap, kindOf } from './races.js';
+import { chainOf, counterpartsOf, firstOverlap, isWatch, kindOf } from './races.js';
 import { formatTime, parseTime, ticks } from './time.js';
 
 const eventSpacing = 17;
@@ -16,9 +16,11 @@ export const rowHeight = 34;
 /// because of a filter or the limit.
 function withCauses(rows) {
   const causes = rows
-    .flatMap(collisionsOf)
+    .flatMap(counterpartsOf)
     .map((cause) => ({ ...cause, description: cause.path, paths: [cause.path], isStub: true }));
-  const bySeq = new Map([...causes, ...rows].filter((row) => row.seq).map((row) => [row.seq, row]));
+  // The release of a domain takes precedence over the watches that it ends.
+  const entries = [...causes, ...rows.filter(isWatch), ...rows.filter((row) => !isWatch(row))];
+  const bySeq = new Map(entries.filter((row) => row.seq).map((row) => [row.seq, row]));
   return [...bySeq.values()].sort((a, b) => a.seq - b.seq);
 }
 
@@ -80,7 +82,7 @@ export function placeMarks(newestFirst, isTimeAxis) {
 }
 
 export const causesOf = (marks, mark) =>
-  [...new Set(collisionsOf(mark.row).map(({ seq }) => marks.get(seq)))].filter(Boolean);
+  [...new Set(counterpartsOf(mark.row).map(({ seq }) => marks.get(seq)))].filter(Boolean);
 
 /// Returns the attempts of a transaction, the changes that they collided with, and the
 /// transactions that collided with `mark`.

@@ -1,14 +1,14 @@
 // The Transactions view: a chart of the changes around the selected one, and a list of the failed
-// attempts and overwrites in the whole time range.
+// attempts and races in the whole time range.
 import { OutcomeTag } from './changes.js';
-import { useQuery } from './client.js';
+import { isExternalRepository, usePeriodicRefresh, useQuery } from './client.js';
 import { filterOf, Filters } from './filters.js';
 import { html, useEffect, useLayoutEffect, useRef, useState } from './preact.js';
 import { chainOf, collisionsOf, isAttempt, kindOf } from './races.js';
 import { navigate, urlWith } from './route.js';
-import { formatDateTime, formatTime, parseTime } from './time.js';
+import { formatDateTime, formatMicroseconds, formatTime, parseTime } from './time.js';
 import { TransactionChart } from './transaction_chart.js';
-import { classes, Expired, Placeholder } from './widgets.js';
+import { classes, Expired, formatCount, Placeholder } from './widgets.js';
 
 const pageSize = 400;
 
@@ -19,7 +19,7 @@ function Neighbourhood({ filter, route }) {
   const change = Number(route.fields.change) || undefined;
   useLayoutEffect(() => void (change && setSelected(change)), [change]);
   const [{ around, until, limit }, setWindow] = useState({ limit: pageSize });
-  const { rows, error, isComplete, isStale } = useQuery(
+  const { rows, expired, error, isComplete, isStale } = useQuery(
     'log',
     { ...filter, graph: 1, until: until ?? filter.until, limit },
     { keepsRows: true },
@@ -53,6 +53,7 @@ function Neighbourhood({ filter, route }) {
       .filter((row) => row.op === 'gap')
       .slice(0, 1)
       .map((row) => html`<p class="note warning">The chart is incomplete: ${row.subject}</p>`)}
+    <${Expired} ranges=${expired.filter((note) => note.message)} />
     <${TransactionChart}
       rows=${rows}
       selectedSeq=${selected}
@@ -69,17 +70,25 @@ function Neighbourhood({ filter, route }) {
 /// Returns the rows newest first, with the failed attempts of each transaction in one group.
 function groupAttempts(rows) {
   const groups = new Map();
-  for (const row of rows
-    .filter((item) => kindOf(item) !== 'unchanged')
-    .sort((a, b) => b.seq - a.seq)) {
+  for (const row of rows.sort((a, b) => b.seq - a.seq)) {
     const key = isAttempt(row) ? chainOf(row) : row.seq;
     groups.set(key, [...(groups.get(key) ?? []), row]);
   }
   return [...groups.values()];
 }
 
+/// States whether the client finally succeeded. `last` is its newest attempt that was not applied.
+function Fate({ last }) {
+  const succeeded = kindOf(last) === 'unchanged' || last.has_succeeded;
+  if (succeeded) return html`<b class="outcome-tag is-committed">✓ retry succeeded</b>${' '}`;
+  return (
+    succeeded === false &&
+    html`<b class="outcome-tag gave-up" title="Retries are inferred">no successful retry</b>${' '}`
+  );
+}
+
 function Race({ attempts, route }) {
-  const [row] = attempts;
+  const row = attempts.find((attempt) => kindOf(attempt) !== 'unchanged') ?? attempts[0];
   const time = parseTime(row.time);
   const isOpen = attempts.some(({ seq }) => String(seq) === route.fields.change);
   const subject = collisionsOf(row)[0]?.path ?? row.description;
@@ -91,7 +100,9 @@ function Race({ attempts, route }) {
       <span class="seq">#${row.seq}</span>
       <time title=${formatDateTime(time)}>${formatTime(time)}</time>
       <span class="author">${row.client}</span>
-      <span class="description" title=${subject}><${OutcomeTag} row=${row} />${subject}</span>
+      <span class="description" title=${subject}>
+        <${Fate} last=${attempts[0]} /><${OutcomeTag} row=${row} />${subject}
+      </span>
     </a>
   `;
 }
@@ -101,13 +112,13 @@ function Races({ filter, route }) {
   const [limit, setLimit] = useState(200);
   const queries = [
     useQuery('log', { ...filter, failed: 1, limit }),
-    useQuery('log', { ...filter, overwrites: 1, limit }),
+    useQuery('log', { ...filter, races: 1, limit }),
   ];
   const groups = groupAttempts(queries.flatMap((query) => query.rows));
-  const hasMore = queries.some((query) => query.rows.length === limit);
+  const hasMore = queries.some((query) => query.rows.length >= limit);
   return html`
     <section class="races">
-      <h2>Failed attempts and overwrites <small>${groups.length}${hasMore && '+'}</small></h2>
+      <h2>Failed attempts and races <small>${groups.length}${hasMore && '+'}</small></h2>
       ${groups.map(
         (attempts) => html`<${Race} key=${attempts[0].seq} attempts=${attempts} route=${route} />`,
       )}
@@ -123,7 +134,57 @@ function Races({ filter, route }) {
               emptyText=${(error?.message ?? note)?.replace(/^./, (c) => c.toUpperCase())} />
           `,
       )}
-      <${Expired} ranges=${queries.find((query) => query.expired.length > 0)?.expired ?? []} />
+      <${Expired} ranges=${queries.flatMap((query) => query.expired)} />
+    </section>
+  `;
+}
+
+const maxOpenTransactions = 50;
+
+/// The daemon's open transactions, oldest first. The history has them only once they have ended,
+/// and the daemon can select them only by client.
+function OpenTransactions({ by }) {
+  const { rows, error } = useQuery(
+    'top',
+    { grouping: 'transactions', by, limit: maxOpenTransactions },
+    { isBackground: true },
+  );
+  usePeriodicRefresh(true);
+  if (error) return html`<p class="note">Open transactions are unknown: ${error.message}</p>`;
+  if (rows.length === 0) return null;
+  const describe = (row) =>
+    [
+      row.duration_us !== null && `open for ${formatMicroseconds(row.duration_us)}`,
+      row.start_seq !== null && `on revision #${row.start_seq}`,
+      row.attempt && `attempt ${row.attempt}`,
+      formatCount(row.request_count, 'request'),
+      formatCount(row.write_count, 'write'),
+      row.last_path && `last path ${row.last_path}`,
+    ]
+      .filter(Boolean)
+      .join(', ');
+  return html`
+    <section class="open-transactions" tabindex="0" aria-label="Open transactions">
+      <h2>
+        Open now, for any path${' '}
+        <small>${rows.length}${rows.length === maxOpenTransactions && '+'}</small>
+      </h2>
+      ${rows.map(
+        (row) => html`
+          <div key=${`${row.connection} ${row.id}`} class="change race">
+            <span class="seq" />
+            <time>${formatTime(parseTime(row.start_time))}</time>
+            <span class="author">${row.client}</span>
+            <span class="description" title=${describe(row)}>
+              ${
+                row.has_conflict &&
+                html`<b class="outcome-tag is-conflict">✕ will fail with EAGAIN</b>${' '}`
+              }
+              ${describe(row)}
+            </span>
+          </div>
+        `,
+      )}
     </section>
   `;
 }
@@ -135,6 +196,7 @@ export function Transactions({ route }) {
     <div class="view transactions" key=${JSON.stringify(filter)}>
       <${Filters} route=${route} names=${names} />
       <${Neighbourhood} filter=${filter} route=${route} />
+      ${!isExternalRepository() && html`<${OpenTransactions} by=${filter.by} />`}
       <${Races} filter=${filter} route=${route} />
     </div>
   `;

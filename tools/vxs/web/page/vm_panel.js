@@ -80,7 +80,7 @@ function Device({ device, isOpen }) {
     <details class="device" open=${isOpen}>
       <summary>
         <b>${device.name}</b>${' '}
-        <span class=${outcome}>${outcome.replace('_', ' ')}</span>
+        <span class=${outcome}>${outcome === 'not_reached' ? 'setup interrupted' : outcome.replace('_', ' ')}</span>
         ${
           outcome === 'connected' &&
           connectDuration !== null &&
@@ -132,14 +132,14 @@ function findHealthyPeer(instances, instance) {
 function RecentChanges({ instance, vm, route }) {
   // Hide the toolstack's clean-up after a crash.
   const crash = instance.shutdown_reason === 'crash' && instance.shutdown_time;
-  const { rows } = useQuery('log', { vm, until: route.fields.at ?? crash, limit: 15 });
+  const { rows } = useQuery('log', { vm, changes: 1, until: route.fields.at ?? crash, limit: 15 });
   const [start, end] = [instance.start_time, instance.end_time ?? instance.as_of_time].map(
     parseTime,
   );
   const margin = Math.max((end - start) / 10, 100);
   return html`
     ${rows.length > 0 && html`<h3>${crash ? 'Changes up to the crash' : 'Recent changes'}</h3>`}
-    <${ChangeList} groups=${groupRepeats(rows)} route=${route} />
+    <${ChangeList} groups=${groupRepeats(rows, true)} route=${route} />
     <p class="links">
       <a href=${routeUrl('log', { vm, since: '', until: '' })}>All changes</a>
       <a

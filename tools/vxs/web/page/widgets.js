@@ -50,7 +50,9 @@ export function Expired({ ranges }) {
     const loss = range.schema.startsWith('expired/') ? 'has expired' : 'is missing';
     return `History ${period} ${loss} (${reason}).`;
   };
-  return ranges.map((range) => html`<p class="note expired">${describe(range)}</p>`);
+  return [...new Set(ranges.map(describe))].map(
+    (text) => html`<p class="note expired">${text}</p>`,
+  );
 }
 
 /// A button that opens a drop-down. Navigation, Esc and a click elsewhere close it.
@@ -98,7 +100,7 @@ const shellQuote = (text) =>
     : `'${text.replaceAll("'", "'\\''")}'`;
 
 /// Shows the vxs command that prints the same data, with a button that copies it. Options with an
-/// empty value and empty operands are omitted.
+/// empty value and empty operands are omitted, and an array repeats an option.
 /// `prefix` replaces the program and options that select the displayed history.
 export function Command({ name, options = {}, operands = [], prefix }) {
   const status = useContext(StatusContext);
@@ -109,6 +111,7 @@ export function Command({ name, options = {}, operands = [], prefix }) {
   const words = [
     name,
     ...Object.entries(options)
+      .flatMap(([key, values]) => [values].flat().map((value) => [key, value]))
       .filter(([, value]) => value)
       .map(([key, value]) => (value === true ? `--${key}` : `--${key}=${value}`)),
     ...(present.some((operand) => operand.startsWith('-')) ? ['--'] : []),

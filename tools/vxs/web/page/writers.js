@@ -8,6 +8,8 @@ import { classes, Command, Expired, Placeholder } from './widgets.js';
 
 const groupings = { commands: 'By command', clients: 'By process', paths: 'By path' };
 
+const selectClient = ({ domid, client }) => (domid > 0 ? { vm: `dom${domid}` } : { by: client });
+
 /// The daemon's counters, which include reads and do not depend on the time range.
 const Requests = ({ clients }) => html`
   <table class="requests">
@@ -33,7 +35,7 @@ const Requests = ({ clients }) => html`
               ${
                 row.refused_requests > 0
                   ? html`
-                      <a href=${routeUrl('log', { vm: `dom${row.domid}`, op: 'refused' })}>
+                      <a href=${routeUrl('log', { ...selectClient(row), op: 'refused' })}>
                         ${row.refused_requests.toLocaleString('en')}
                       </a>
                     `
