@@ -3,11 +3,14 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
+#include <memory>
 #include <optional>
 #include <vector>
 
 #include "store/base/result.hh"
 #include "store/history/format/watch_log.hh"
+#include "store/history/reader/change_log.hh"
 #include "store/history/reader/repository.hh"
 
 namespace vxs::store::reader {
@@ -40,5 +43,57 @@ struct WatchPoint {
 /// expired ends with kLost. Returns false if the history records no watches. Errors: kIo, kDamaged.
 [[nodiscard]] Result<bool> walk_watches(const Repository& repository, const ObjectId& newest,
                                         const std::function<void(const WatchPeriod&)>& visit);
+
+/// A record that registered a watch, or ended watches of one connection.
+struct WatchChange {
+  Seq seq = 0;
+  std::int64_t time_us = 0;
+  WatchEvent::Kind kind = WatchEvent::Kind::kWatch;  ///< kWatch, kUnwatch, kClose or kRelease.
+  std::vector<WatchEvent> watches{};                 ///< Their registrations. Never empty.
+
+  [[nodiscard]] bool is_start() const noexcept { return kind == WatchEvent::Kind::kWatch; }
+};
+
+struct StoredWatchLog;
+
+/// Lists the changes to watches, newest first, so that a caller can merge them with walk_log().
+///
+/// The index does not cover watches. A *bounded* search therefore reads an amount that depends only
+/// on the size of the result: first the end of the range, and then the surroundings of the caller's
+/// entries. It also finds the registration of each watch that was in effect there.
+class WatchChanges {
+ public:
+  /// Receives the registration of a watch, and the change without its `watches`.
+  using Predicate = std::function<bool(const WatchEvent&, const WatchChange&)>;
+
+  /// Uses only the bounds of `range`. `repository` must outlive this object.
+  WatchChanges(const Repository& repository, const ObjectId& head, LogFilter range,
+               Predicate accepts, bool is_bounded);
+
+  /// Removes and returns the newest remaining change, if it is after record `position`. A change in
+  /// that record itself, which is a release, is dropped. Errors: kIo, kDamaged.
+  [[nodiscard]] Result<std::optional<WatchChange>> take_after(Seq position);
+
+  /// The newest record that a bounded search has skipped, or 0.
+  [[nodiscard]] Seq skipped_seq() const noexcept { return skipped_seq_; }
+  /// The first kOmit event of each guest, or kLost event, that affects the searched records.
+  [[nodiscard]] const std::map<DomId, WatchEvent>& omissions() const noexcept { return omissions_; }
+
+ private:
+  Result<void> read_more(Seq position);
+  void add(const WatchPeriod& period);
+
+  const Repository& repository_;
+  ObjectId head_;
+  LogFilter range_;
+  Predicate accepts_;
+  bool is_bounded_;
+  std::int64_t spent_ = 0;  // The periods that were read, less an allowance for each entry.
+  Seq unread_seq_;          // The newest record that has been neither read nor skipped.
+  Seq skipped_seq_ = 0;
+  std::shared_ptr<const StoredWatchLog> log_;  // The log that starts after `unread_seq_`, if read.
+  std::map<Seq, WatchChange, std::greater<>> found_;
+  std::map<DomId, WatchEvent> omissions_;
+};
 
 }  // namespace vxs::store::reader

@@ -5,9 +5,11 @@
 #include <functional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "store/base/result.hh"
 #include "store/history/reader/change_log.hh"
+#include "store/history/reader/watches.hh"
 #include "tools/vxs/commits/log_style.hh"
 #include "tools/vxs/context/context.hh"
 
@@ -22,6 +24,13 @@ struct LogQuery {
   std::string root = "/";
   std::function<bool(std::string_view path, Seq seq)> contains{};
   bool has_start = false;  ///< The user gave a start, so `follow` prints all entries since then.
+  /// If set, the log includes the watches that it accepts.
+  reader::WatchChanges::Predicate matches_watch{};
+  bool only_watches = false;
+  bool only_races = false;     ///< Only the entries with an overwrite or a race (reader/races.hh).
+  bool patches_failed = true;  ///< A patch also shows the changes that a transaction discarded.
+  /// Optional. Returns remarks on the finished search, given whether its result was empty.
+  std::function<std::vector<std::string>(bool is_empty)> notes{};
 };
 
 /// Prints the selected entries, reports expired history and errors, and returns the exit code.
