@@ -1,5 +1,6 @@
 #include "store/history/format/refusal.hh"
 
+#include <algorithm>
 #include <utility>
 
 #include "protocol/escape.hh"
@@ -35,10 +36,15 @@ bool parse_refusal_word(std::string_view word, std::string& out) {
 
 }  // namespace
 
+std::string Refusal::stored_path() const {
+  if (!is_omission()) return path;
+  return (path == "/" ? std::string() : path).append(kOmissionSuffix);
+}
+
 std::string format_refusal(const Refusal& refusal) {
   std::string text = format_domain_event(Op::kRefused) + ' ';
   append_refusal_word(text, refusal.request);
-  if (starts_like_path(refusal.path)) append_refusal_word(text += ' ', refusal.path);
+  if (starts_like_path(refusal.path)) append_refusal_word(text += ' ', refusal.stored_path());
   append_refusal_word(text += ' ', refusal.error);
   if (!refusal.quota.empty()) append_refusal_word(text += " quota=", refusal.quota);
   if (refusal.limit != 0) text += " limit=" + std::to_string(refusal.limit);
@@ -56,6 +62,9 @@ std::optional<Refusal> parse_refusal(std::string_view domain_event) {
       (starts_like_path(text) && !parse_refusal_word(consume_until(text, ' '), refusal.path)) ||
       !parse_refusal_word(consume_until(text, ' '), refusal.error)) {
     return std::nullopt;
+  }
+  if (refusal.is_omission() && refusal.path.ends_with(kOmissionSuffix)) {
+    refusal.path.resize(std::max<std::size_t>(refusal.path.size() - kOmissionSuffix.size(), 1));
   }
   while (!text.empty()) {
     const auto field = split_once(consume_until(text, ' '), "=");

@@ -185,7 +185,7 @@ class MessageKeys {
       case TrailerKey::kDomainEvent:
         on_key_({Kind::kDomainEvent, domain_});
         if (const auto refusal = parse_refusal(trailer.text); refusal && !refusal->path.empty()) {
-          on_key_({Kind::kRefusedPath, refusal->path});
+          on_key_({Kind::kRefusedPath, refusal->stored_path()});
         }
         describes_changes = true;
         break;

@@ -7,6 +7,7 @@
 
 #include "store/history/format/refusal.hh"
 #include "store/history/reader/commit.hh"
+#include "store/history/reader/refusals.hh"
 #include "store/history/reader/vm.hh"
 
 namespace vxs::tools {
@@ -16,6 +17,10 @@ namespace vxs::tools {
 [[nodiscard]] std::string describe_refusal(const store::Refusal& refusal,
                                            const store::reader::HistoryCommit& commit,
                                            store::reader::VmLabels& labels);
+
+/// Returns a note such as "at least 12 refused requests were omitted, most recently by web1 (#80)".
+[[nodiscard]] std::string describe_omissions(const store::reader::RefusalOmissions& omissions,
+                                             store::reader::VmLabels& labels);
 
 /// Returns the fields of a "refusal" object.
 [[nodiscard]] nlohmann::ordered_json refusal_json(const store::Refusal& refusal);
