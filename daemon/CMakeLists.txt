@@ -99,7 +99,6 @@ vxs_library(vxs_server
     server/quotas/accounts.cc
     server/quotas/fairness.cc
     server/quotas/read_set.cc
-    server/quotas/refusal_limiter.cc
     server/connection/outbox.cc
     server/connection/transaction_log.cc
     server/watches/event_plan.cc

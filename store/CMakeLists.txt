@@ -42,6 +42,7 @@ vxs_library(vxs_tree
     tree/perm_set.cc
     tree/tree.cc
     state/record.cc
+    state/refusal_limiter.cc
     state/system_state.cc
     state/watch_set.cc
   LINK vxs_base vxs_protocol)
@@ -151,6 +152,7 @@ vxs_library(vxs_history
     history/reader/load_tree.cc
     history/reader/name_search.cc
     history/reader/path_trace.cc
+    history/reader/refusals.cc
     history/reader/repository.cc
     history/reader/requests.cc
     history/reader/revision.cc

@@ -142,6 +142,7 @@ void add_history_status(const StatusSources& sources, Seq last_seq, client::Stat
 ControlResult handle_status_command(const StatusSources& sources, ControlArgs args) {
   if (!args.empty()) return tl::unexpected(protocol::ErrorCode::kInval);
   Server& server = sources.server;
+  server.refusals().flush_for_query();
   client::Status status = server_status(server);
   add_process_status(sources, status);
   status.quota_exceeded_domains = client::DomainList{quota_exceeded_domains(server.accounts())};

@@ -43,7 +43,7 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
       committer_(head, domains, log_, accounts_, delivery_,
                  xen.hypervisor != nullptr ? &node_index_ : nullptr, clock, observer),
       recorder_(domains, watches_, connections_, log_, committer_, delivery_, rings_, clock),
-      refusals_(accounts_, request_counters_, recorder_, log_, clock, crashes_),
+      refusals_(accounts_, request_counters_, recorder_, log_, clock),
       transactions_(head, log_, committer_, delivery_, accounts_, admission_.guards(), rings_,
                     clock, observer, crashes_, options.snapshot_limits),
       live_update_(connections_, delivery_),

@@ -145,11 +145,12 @@ class Server {
     return admission_.has_space_waiters() || lifecycle_.cleanup_needs_space();
   }
   /// Does periodic maintenance: rebases old transactions, retries a failing journal, records
-  /// delayed refusals and checks for unread events. Call this every 250 ms while needs_tick(),
+  /// omitted refusals and checks for unread events. Call this every 250 ms while needs_tick(),
   /// and every ten seconds otherwise. If it returns true, call rebase_old_transactions() soon.
   bool tick();
   /// Returns true if tick() has work that cannot wait ten seconds. Takes constant time.
   [[nodiscard]] bool needs_tick();
+  [[nodiscard]] RefusalRecorder& refusals() noexcept { return refusals_; }
   /// See Transactions::rebase_old(). If it returns true, serve clients, then call it again.
   bool rebase_old_transactions() { return transactions_.rebase_old(); }
   /// Returns each connection that has open transactions, with the monotonic start time of its

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <functional>
+#include <utility>
 
 #include "protocol/path.hh"
 #include "store/base/text.hh"
-#include "store/xen/paths.hh"
 
 namespace vxs::store {
 namespace {
@@ -13,8 +13,8 @@ namespace {
 /// Returns the directory below any domain's path that contains `path`, if it is one through which
 /// devices and shutdowns are negotiated. Returns "" otherwise.
 std::string_view area_of(std::string_view path) noexcept {
-  if (!consume_prefix(path, xen::kDomainPrefix)) return {};
-  consume_until(path, '/');
+  // Any other path keeps its leading slash, which makes `directory` empty.
+  path.remove_prefix(path.size() - protocol::guest_path_length(path));
   const std::string_view directory = consume_until(path, '/');
   for (const std::string_view area : {"device", "backend", "control", "error"}) {
     if (directory == area) return area;
@@ -38,9 +38,14 @@ bool is_routine_error(std::string_view request, std::string_view error) noexcept
 
 std::string refused_path(std::string_view raw, DomId domid) {
   raw = raw.substr(0, std::min(raw.find('='), kMaxRefusedPathBytes) + 1);
-  const bool is_relative = !raw.empty() && raw.front() != '/' && raw.front() != '@';
-  std::string path = is_relative ? xen::domain_path(domid, raw) : std::string(raw);
-  path.resize(std::min(path.size(), kMaxRefusedPathBytes));
+  std::string path;
+  if (!raw.empty() && raw.front() != '/' && raw.front() != '@') {
+    protocol::append_domain_path(domid, path);
+    path += '/';
+  }
+  path += raw;
+  if (path.size() > kMaxRefusedPathBytes)
+    path.resize(kMaxRefusedPathBytes - (path[kMaxRefusedPathBytes - 1] == '/' ? 1 : 0));
   return path;
 }
 
@@ -49,7 +54,8 @@ RefusalLimiter::Fingerprint RefusalLimiter::fingerprint(const RequestRefused& re
   const auto mix = [](std::size_t seed, std::string_view text) {
     return seed * 31 + std::hash<std::string_view>{}(text);
   };
-  const std::size_t cause = mix(mix(mix(0, refusal.request), refusal.error), refusal.quota);
+  const std::size_t cause =
+      mix(mix(mix(refusal.limit, refusal.request), refusal.error), refusal.quota);
   std::size_t shape = cause;
   for (std::string_view rest = refusal.path; !rest.empty();) {
     const std::string_view name = consume_until(rest, '/');
@@ -58,7 +64,8 @@ RefusalLimiter::Fingerprint RefusalLimiter::fingerprint(const RequestRefused& re
   return {.path = mix(cause, refusal.path),
           .directory = mix(cause, refusal.path.substr(0, refusal.path.rfind('/'))),
           .shape = shape,
-          .time_us = now_us};
+          .time_us = now_us,
+          .repeated_us = now_us};
 }
 
 RefusalLimiter::Class& RefusalLimiter::class_of(const RequestRefused& refusal,
@@ -80,18 +87,21 @@ bool RefusalLimiter::admit(const RequestRefused& refusal, std::int64_t now_us) {
   constexpr std::int64_t kPerSimilar = 2;
   constexpr std::int64_t kPerIdentical = 8;
   constexpr std::int64_t kMaxReserved = 13;
-  // Some agents poll a node that they may not read for as long as they run.
-  constexpr std::int64_t kMaxIdenticalReads = 3;
+  // Some agents repeat a failing request for as long as they run. Quotas are exempt, because any
+  // repeat may be the cause of a new failure.
+  constexpr std::int64_t kMaxIdentical = 3;
 
   Class& group = class_of(refusal, now_us);
   const std::int64_t period = group.kind == Kind::kQuota ? kQuotaPeriodUs : kPeriodUs;
   const Fingerprint current = fingerprint(refusal, now_us);
   std::int64_t identical = 0;
   std::int64_t similar = 0;
-  for (const Fingerprint& earlier : group.recent) {
+  bool is_looping = false;
+  for (Fingerprint& earlier : group.recent) {
     if (now_us - earlier.time_us >= kBurst * period) continue;
     if (earlier.path == current.path) {
       ++identical;
+      is_looping = now_us - std::exchange(earlier.repeated_us, now_us) < period;
     } else if (earlier.shape == current.shape || earlier.directory == current.directory) {
       ++similar;
     }
@@ -99,7 +109,7 @@ bool RefusalLimiter::admit(const RequestRefused& refusal, std::int64_t now_us) {
   const std::int64_t full_us = std::max(group.full_us, now_us);
   const std::int64_t tokens = kBurst - (full_us - now_us + period - 1) / period;
   if (tokens <= std::min(identical * kPerIdentical + similar * kPerSimilar, kMaxReserved) ||
-      (group.kind == Kind::kReadOrRemoval && identical >= kMaxIdenticalReads)) {
+      (group.kind != Kind::kQuota && is_looping && identical >= kMaxIdentical)) {
     return false;
   }
   group.full_us = full_us + period;
@@ -110,8 +120,8 @@ bool RefusalLimiter::admit(const RequestRefused& refusal, std::int64_t now_us) {
 
 void OmittedRefusals::add(const RequestRefused& refusal, std::int64_t now_us) {
   constexpr std::ptrdiff_t kMaxDepth = 8;  // Limits the number of times that `subtree_` can widen.
-  std::string path =
-      refusal.path.starts_with('/') ? std::string(refusal.path) : xen::domain_path(refusal.domid);
+  std::string path(refusal.path.starts_with('/') ? refusal.path : "");
+  if (path.empty()) protocol::append_domain_path(refusal.domid, path);
   path.resize(std::clamp<std::size_t>(path.find("//"), 1, path.size()));
   if (path.ends_with('/')) remove_last_component(path);
   if (empty() && !is_announced(now_us)) {

@@ -41,7 +41,7 @@ inline constexpr std::string_view kOmittedRequest = "OMITTED";
 ///
 /// The more a refusal resembles the recent records of its class, the more tokens it must leave in
 /// the bucket. Polling therefore cannot use the tokens that a different refusal needs. Uses at most
-/// 12 KiB.
+/// 16 KiB.
 class RefusalLimiter {
  public:
   /// The size of a bucket, and the number of records that a class remembers.
@@ -61,6 +61,7 @@ class RefusalLimiter {
     std::size_t directory = 0;
     std::size_t shape = 0;  ///< The components that contain no digit.
     std::int64_t time_us = 0;
+    std::int64_t repeated_us = 0;  ///< The time of the latest identical refusal.
   };
   struct Class {
     Kind kind = Kind::kReadOrRemoval;

@@ -54,9 +54,19 @@ StateRecorder::StateRecorder(Domains& domains, Watches& watches, const Connectio
 Result<void, ErrorCode> StateRecorder::record(const store::StateChange& change,
                                               Completes completes) {
   VXS_TRY(write_deferred_records());
+  if (const auto* removed = std::get_if<store::DomainRemoved>(&change))
+    before_removal_(removed->domid);
   VXS_TRY(append(change, completes));
   apply(change);
   return {};
+}
+
+Result<void, ErrorCode> StateRecorder::record_refusal(const store::RequestRefused& refusal,
+                                                      const store::Origin& client) {
+  VXS_TRY(write_deferred_records());
+  const store::StateRecord record{
+      .seq = log_.next_seq(), .time_us = clock_.wall_us(), .change = refusal, .watcher = client};
+  return committer_.append(record, delivery_.requesting_guest());
 }
 
 void StateRecorder::force_record(const store::StateChange& change, Completes completes) {

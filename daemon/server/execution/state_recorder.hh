@@ -4,6 +4,8 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
+#include <utility>
 
 #include "daemon/server/common/clock.hh"
 #include "daemon/server/common/record_log.hh"
@@ -47,6 +49,13 @@ class StateRecorder {
   void force_record(const store::StateChange& change, Completes completes = Completes::kStep);
   /// Appends the records that force_record() has deferred. Fails like record().
   [[nodiscard]] Result<void, protocol::ErrorCode> write_deferred_records();
+  /// Appends a refusal, which changes no state and completes no request. Fails like record().
+  [[nodiscard]] Result<void, protocol::ErrorCode> record_refusal(
+      const store::RequestRefused& refusal, const store::Origin& client);
+  /// Sets a function that appends a domain's last records, ahead of its DomainRemoved.
+  void call_before_removal(std::function<void(DomId)> callback) {
+    before_removal_ = std::move(callback);
+  }
 
  private:
   [[nodiscard]] Result<void, protocol::ErrorCode> append(const store::StateChange& change,
@@ -61,6 +70,7 @@ class StateRecorder {
   const Delivery& delivery_;
   Rings& rings_;
   Clock& clock_;
+  std::function<void(DomId)> before_removal_ = [](DomId) {};
   store::RequestId current_request_;  ///< the request being executed, if any
   /// Changes from force_record() that the journal has not accepted yet.
   std::deque<store::StateChange> deferred_records_;

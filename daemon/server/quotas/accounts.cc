@@ -122,16 +122,7 @@ void Account::record_exceeded(Quota quota) {
 
 void Account::record_dropped_events() {
   count_exceeded(Quota::kMemory);
-  add_refusal({.request = protocol::MessageType::kWatchEvent,
-               .error = protocol::ErrorCode::kNomem,
-               .quota = QuotaHit{.quota = Quota::kMemory, .limit = limit(Quota::kMemory)}},
-              {});
-}
-
-void Account::add_refusal(const RefusalCause& cause, std::string_view path) {
-  if (!limits_) return;
-  refusals_.add(cause, path, accounts_.clock_.monotonic_us());
-  if (!std::exchange(refused_, true)) accounts_.refused_.push_back(shared_from_this());
+  if (limits_) accounts_.dropped_events_.insert(owner_);
 }
 
 void Account::count_exceeded(Quota quota) {
@@ -309,9 +300,8 @@ void Accounts::close(const Owner& owner) {
   --open_count_;
   std::erase_if(dirty_, [&](const auto& entry) { return entry.get() == &account; });
   std::erase_if(refilling_, [&](const auto& entry) { return entry.get() == &account; });
-  std::erase_if(refused_, [&](const auto& entry) { return entry.get() == &account; });
-  account.dirty_ = account.refilling_ = account.refused_ = false;
-  account.refusals_ = {};
+  dropped_events_.erase(owner);
+  account.dirty_ = account.refilling_ = false;
   // The account survives if it still owns nodes. Reset its credits, because it is no longer
   // refilled and would otherwise be throttled indefinitely if it is reopened.
   account.credits_ = Account::kMaxCredits;
@@ -401,14 +391,6 @@ void Accounts::reset_peaks() {
       update_peak(*account, info.quota, entry.used);
     }
   }
-}
-
-void Accounts::visit_pending_refusals(const std::function<void(Account&)>& visit) {
-  std::erase_if(refused_, [&](const std::shared_ptr<Account>& account) {
-    visit(*account);
-    account->refused_ = account->refusals_.has_pending();
-    return !account->refused_;
-  });
 }
 
 void Accounts::log_warning(Account& account, const std::function<std::string()>& make_message) {

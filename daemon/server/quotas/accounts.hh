@@ -15,21 +15,28 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "daemon/config/quota.hh"
 #include "daemon/server/common/clock.hh"
 #include "daemon/server/common/observer.hh"
 #include "daemon/server/domains/domains.hh"
-#include "daemon/server/quotas/refusal_limiter.hh"
 #include "transactions/limits.hh"
 #include "transactions/node_usage.hh"
 
 namespace vxs::daemon {
 
 class Accounts;
+
+/// A quota that was exceeded, and its value at that time.
+struct QuotaHit {
+  config::Quota quota = config::Quota::kNodes;
+  std::uint32_t limit = 0;
+};
 
 /// An exponentially decaying sum: the value is halved every second.
 class DecayingSum {
@@ -114,12 +121,6 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   [[nodiscard]] const std::optional<QuotaHit>& quota_hit() const noexcept { return quota_hit_; }
   /// Call this before each request.
   void clear_quota_hit() noexcept { quota_hit_.reset(); }
-  /// See RefusalLimiter::add(). Also lists the account for Accounts::visit_pending_refusals().
-  void add_refusal(const RefusalCause& cause, std::string_view path);
-  /// See RefusalLimiter::take_due().
-  [[nodiscard]] std::optional<RefusalLimiter::Event> take_due_refusal(std::int64_t now_us) {
-    return refusals_.take_due(now_us);
-  }
 
   // --- usage (the arguments are signed deltas) -------------------------------
   void add_nodes(std::int64_t nodes, std::int64_t bytes);
@@ -211,12 +212,10 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   std::uint64_t journal_round_ = 0;  ///< the Accounts::round_ that journal_used_ refers to
   std::optional<std::int64_t> last_warning_us_;  ///< monotonic time of the last warning
   std::optional<QuotaHit> quota_hit_;
-  RefusalLimiter refusals_;
   bool above_soft_limit_ = false;
   bool throttled_ = false;
   bool dirty_ = false;      ///< listed in Accounts::dirty_
   bool refilling_ = false;  ///< listed in Accounts::refilling_
-  bool refused_ = false;    ///< listed in Accounts::refused_
 
  public:
   static constexpr std::int64_t kMaxCredits = 5;             ///< maximum balance
@@ -273,9 +272,11 @@ class Accounts final : public transactions::NodeLedger {
   }
   void reset_peaks();
 
-  /// Calls `visit` for each open account that may have unrecorded refusals. `visit` must not open
-  /// or close accounts, or add refusals.
-  void visit_pending_refusals(const std::function<void(Account&)>& visit);
+  /// Returns the guests with a call of Account::record_dropped_events() since the last call.
+  [[nodiscard]] std::set<transactions::Owner> take_dropped_events() {
+    return std::exchange(dropped_events_, {});
+  }
+  [[nodiscard]] bool has_dropped_events() const noexcept { return !dropped_events_.empty(); }
 
   // --- throttling ------------------------------------------------------------
   /// Returns whether apply_throttling() has any work to do. O(1).
@@ -358,7 +359,7 @@ class Accounts final : public transactions::NodeLedger {
   std::array<std::uint64_t, config::kQuotaCount> peaks_{};
   std::vector<std::shared_ptr<Account>> dirty_;      ///< pending for apply_throttling()
   std::vector<std::shared_ptr<Account>> refilling_;  ///< accounts that are below kMaxCredits
-  std::vector<std::shared_ptr<Account>> refused_;    ///< pending for visit_pending_refusals()
+  std::set<transactions::Owner> dropped_events_;
 
   bool space_low_ = false;
   std::uint64_t share_ = 0;

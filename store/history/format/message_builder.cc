@@ -260,6 +260,22 @@ std::string make_domain_event_message(const DomainEventParts& parts) {
   return message.format();
 }
 
+std::string make_refusal_message(const MessageParts& parts, std::string_view event) {
+  const std::string subject = format_actor(parts).append(": ").append(event);
+  FieldBuilder fields;
+  const CommitMessage message{
+      .subject = subject,
+      .seq = parts.seq,
+      .time_us = parts.time_us,
+      .domain = DomainTrailer{.domid = parts.origin.domid},
+      .incarnation = unless_zero(parts.origin.incarnation),
+      .connection = parts.origin.connection == 0 ? ConnectionTrailer{} : fields.connection(parts),
+      .started_by = validated_started_by(parts.origin),
+      .domain_event = event,
+      .boot_id = parts.boot_id};
+  return message.format();
+}
+
 std::string make_split_message(std::string_view path, Seq after_seq, std::int64_t time_us,
                                std::string_view boot_id) {
   std::string subject = "history: split ";

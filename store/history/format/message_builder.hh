@@ -68,6 +68,9 @@ struct DomainEventParts {
 };
 [[nodiscard]] std::string make_domain_event_message(const DomainEventParts& parts);
 
+/// Returns the message of a refused request of `parts.origin`. `event` is from format_refusal().
+[[nodiscard]] std::string make_refusal_message(const MessageParts& parts, std::string_view event);
+
 /// Returns the message of a commit that splits the directory `path` into buckets.
 [[nodiscard]] std::string make_split_message(std::string_view path, Seq after_seq,
                                              std::int64_t time_us, std::string_view boot_id);

@@ -30,6 +30,9 @@ struct RefusalOmissions {
     const Repository& repository, const ChainQuery& range, std::string_view path,
     const std::function<bool(const HistoryCommit&)>& accept = {});
 
+/// Returns true if a request for `path` or a descendant was refused. `path` may be invalid.
+[[nodiscard]] Result<bool> has_refusal_within(const Repository& repository, std::string_view path);
+
 /// The permissions that caused a denial.
 struct DenyingNode {
   std::string path;  ///< The requested node or, if it did not exist, its nearest ancestor.

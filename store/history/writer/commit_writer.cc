@@ -330,8 +330,10 @@ Result<void> CommitWriter::add_state(const StateRecord& record) {
   if (!update) return {};
   VXS_TRY(flush_squash());
   VXS_TRY(shadow_.write_file(path, update->text));
-  if (DomainEvent::parse(update->event).op == Op::kReleased)
+  if (DomainEvent::parse(update->event).op == Op::kReleased) {
     watches_.add_release(*domid, record.seq, record.time_us);
+    omitted_refusals_.erase(*domid);
+  }
   const auto root = VXS_TRY(flush_with_watches());
   const std::string_view contents = update->text.empty() ? text : update->text;
   const std::string name = *domid == 0 ? std::string() : vm_names_.lookup(*domid);
@@ -354,14 +356,30 @@ Result<void> CommitWriter::add_refusal(const StateRecord& record, const RequestR
       .domid = refused.domid,
       .author = refused.domid,
       .is_over_quota = quota_.is_over_quota(refused.domid, refused.incarnation, record.time_us)};
-  if (payer.is_over_quota &&
-      !(quota_.has_reserve(payer.domid) && is_reserved_path(refused.path, payer.domid))) {
-    return {};
-  }
+  const bool is_affordable = !payer.is_over_quota || (quota_.has_reserve(payer.domid) &&
+                                                      is_reserved_path(refused.path, payer.domid));
+  if (is_affordable) return write_refusal(record, refused, payer);
+  OmittedRefusals& omitted = omitted_refusals_[refused.domid];
+  omitted.add(refused, record.time_us);
+  if (!omitted.is_due(record.time_us)) return {};
+  // The reserve is for changes.
+  VXS_TRY(write_refusal(record, omitted.record(), {.domid = payer.domid, .author = payer.domid}));
+  omitted.on_recorded(record.time_us);
+  return {};
+}
+
+Result<void> CommitWriter::write_refusal(const StateRecord& record, const RequestRefused& refused,
+                                         const Payer& payer) {
   VXS_TRY(prepare_shadow());
   VXS_TRY(flush_squash());
-  const std::string name = refused.domid == 0 ? std::string() : vm_names_.lookup(refused.domid);
-  const std::string incarnation = std::to_string(refused.incarnation);
+  MessageParts parts;
+  parts.seq = record.seq;
+  parts.time_us = record.time_us;
+  parts.origin = record.watcher;
+  parts.origin.domid = refused.domid;
+  parts.origin.incarnation = refused.incarnation;
+  parts.boot_id = branches_.boot_id();
+  parts.lookup_vm_name = &lookup_vm_name_;
   const std::string event = format_refusal({.request = std::string(refused.request),
                                             .error = std::string(refused.error),
                                             .path = std::string(refused.path),
@@ -369,14 +387,10 @@ Result<void> CommitWriter::add_refusal(const StateRecord& record, const RequestR
                                             .limit = refused.limit,
                                             .count = refused.count});
   const ObjectId tree = branches_.head().tree;
-  add_daemon_commit(tree, record.seq, record.time_us,
-                    make_domain_event_message({.seq = record.seq,
-                                               .time_us = record.time_us,
-                                               .domid = refused.domid,
-                                               .name = name,
-                                               .incarnation = incarnation,
-                                               .event = event,
-                                               .boot_id = branches_.boot_id()}));
+  const ObjectId parent = branches_.head().commit;
+  const ObjectId commit = branches_.write_commit(
+      tree, {&parent, 1}, format_author(parts), record.time_us, make_refusal_message(parts, event));
+  branches_.advance(commit, tree, record.seq, record.time_us);
   charge(payer);
   return {};
 }

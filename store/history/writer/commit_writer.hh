@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <limits>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -32,6 +33,7 @@
 #include "store/history/writer/watch_recorder.hh"
 #include "store/state/loss_cause.hh"
 #include "store/state/record.hh"
+#include "store/state/refusal_limiter.hh"
 #include "store/tree/tree.hh"
 
 namespace vxs::store {
@@ -127,6 +129,8 @@ class CommitWriter {
   /// Writes a domain event that leaves the tree unchanged. It counts towards the guest's history
   /// quota. While the guest is over that quota, it is omitted unless the reserve covers it.
   Result<void> add_refusal(const StateRecord& record, const RequestRefused& refused);
+  Result<void> write_refusal(const StateRecord& record, const RequestRefused& refused,
+                             const Payer& payer);
   Result<void> add_to_squash(const CommitRecord& record, MessageParts parts, const Payer& payer,
                              unsigned max_records, bool best_effort);
   Result<void> add_to_aggregate(const CommitRecord& record, const Payer& payer);
@@ -183,6 +187,7 @@ class CommitWriter {
 
   HistoryQuota quota_;
   QuotaFile quota_file_;
+  std::map<DomId, OmittedRefusals> omitted_refusals_;  // Of over-quota guests.
   PendingAggregate aggregate_;
   // The part of aggregate_ that the current record depends on.
   PendingAggregate partial_aggregate_;
