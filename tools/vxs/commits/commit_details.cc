@@ -18,6 +18,7 @@
 #include "tools/vxs/commits/entry_json.hh"
 #include "tools/vxs/commits/entry_summary.hh"
 #include "tools/vxs/commits/matching_watches.hh"
+#include "tools/vxs/commits/refusal_format.hh"
 #include "tools/vxs/commits/transaction.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
@@ -51,6 +52,9 @@ class DetailsText {
 
   Result<void> write(const reader::RetryChain& chain) {
     write_header();
+    const auto explanation = VXS_TRY(explain_refusal(commit_, labels_));
+    if (!explanation.empty()) out_.write("\n");
+    for (const std::string& line : explanation) write_hanging(out_, {Colour::kNone, line}, 0);
     if (commit_.message.transaction) {
       VXS_TRY(write_course());
       VXS_TRY(write_collisions());
@@ -87,7 +91,8 @@ class DetailsText {
     if (commit_.seq() != 0) field("Seq", std::to_string(commit_.seq()));
     if (commit_.source().has_times()) field("Time", reader::format_local_time(commit_.time_us));
     const store::ConnectionTrailer& connection = commit_.message.connection;
-    if (connection.id && commit_.domain_event().empty()) {
+    if (connection.id &&
+        (commit_.domain_event().empty() || commit_.event() == store::Op::kRefused)) {
       auto facts = process_facts(connection.peer);
       if (facts.empty()) facts.push_back(commit_author(commit_, labels_));
       field("Client", fmt::format("{}, connection {}", fmt::join(facts, ", "), *connection.id));
@@ -343,6 +348,7 @@ Result<Json> commit_details_json(const reader::HistoryCommit& commit,
                      {"unlisted_step_count", list.unlisted_count},
                      {"attempts", std::move(attempts)},
                      {"attempts_truncated", !chain.is_complete}};
+  json["details"]["denial"] = VXS_TRY(denial_json(commit, labels));
   json["watches"] = VXS_TRY(matching_watches_json(labels.repository(), commit, labels));
   return json;
 }

@@ -1,7 +1,8 @@
-// Formats a refused request (store/history/format/refusal.hh) for `vxs log` and `vxs quota`.
+// Formats a refused request (store/history/format/refusal.hh) for `vxs log`, `show` and `quota`.
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include <nlohmann/json_fwd.hpp>
 
@@ -18,9 +19,17 @@ namespace vxs::tools {
                                            const store::reader::HistoryCommit& commit,
                                            store::reader::VmLabels& labels);
 
-/// Returns a note such as "at least 12 refused requests were omitted, most recently by web1 (#80)".
+/// Returns a note such as "at least 12 refused requests were omitted, most recently from web1
+/// (#80)".
 [[nodiscard]] std::string describe_omissions(const store::reader::RefusalOmissions& omissions,
                                              store::reader::VmLabels& labels);
+
+/// Returns the sentences that `vxs show` prints for a refusal, or none for any other commit.
+[[nodiscard]] Result<std::vector<std::string>> explain_refusal(
+    const store::reader::HistoryCommit& commit, store::reader::VmLabels& labels);
+/// Returns a "denial" object, or null unless `commit` is a denied request for a node.
+[[nodiscard]] Result<nlohmann::ordered_json> denial_json(const store::reader::HistoryCommit& commit,
+                                                         store::reader::VmLabels& labels);
 
 /// Returns the fields of a "refusal" object.
 [[nodiscard]] nlohmann::ordered_json refusal_json(const store::Refusal& refusal);

@@ -11,6 +11,7 @@
 #include "store/base/numbers.hh"
 #include "store/history/format/history_source.hh"
 #include "store/history/format/message_parts.hh"
+#include "store/history/format/refusal.hh"
 #include "store/history/reader/boundary.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
@@ -241,6 +242,8 @@ class InstanceScanner {
     for (const CommitKey& key : keys) {
       if (key.kind == CommitKey::Kind::kDomainEvent) {
         const DomId domid = parse_integer<DomId>(key.text).value_or(0);
+        // The errors of dom0 are no evidence, and must not displace its removals from the list.
+        if (domid == 0 && !selects(domid)) continue;
         append_commit(shared_.by_domain[domid], commit, kSharedCommitsPerEnd);
         if (selects(domid)) boundaries.insert(domid);
       } else if (key.is_node()) {
@@ -347,6 +350,9 @@ class InstanceScanner {
     for (const reader::HistoryCommit& record : reader::expand_records(changes)) {
       if (!selects(domid)) break;
       const store::Op event = record.event();
+      // An omission can follow the release if the journal was full.
+      const auto refusal = store::parse_refusal(record.domain_event());
+      if (refusal && (domid == 0 || refusal->is_omission())) continue;
       if (event != store::Op::kNone && record.message.domid() == domid) {
         // The domid was reused without a new domain path.
         if (event == store::Op::kReleased && pending(domid).is_introduced)

@@ -6,6 +6,8 @@
 #include "protocol/path.hh"
 #include "protocol/path_glob.hh"
 #include "store/base/numbers.hh"
+#include "store/history/format/refusal.hh"
+#include "store/history/reader/refusals.hh"
 #include "store/xen/device.hh"
 #include "store/xen/place.hh"
 #include "tools/vxs/context/since.hh"
@@ -26,7 +28,8 @@ std::string root_of_patterns(const std::vector<ResolvedPath>& patterns) {
   const auto is_below_root = [&](const ResolvedPath& pattern) {
     return root == "/" || protocol::is_within(pattern.path, root);
   };
-  while (has_wildcard(root) || !std::ranges::all_of(patterns, is_below_root))
+  while (canonical_path(root).value_or("/") != root ||
+         !std::ranges::all_of(patterns, is_below_root))
     root = protocol::is_special(root) ? "/" : protocol::parent_path(root);
   return std::string(root);
 }
@@ -49,6 +52,26 @@ Result<ResolvedPath> resolve_glob(const reader::Repository& repository, const st
                  "component and ** matches any number of components");
 }
 
+/// Like resolve_path(), but also accepts an invalid path for which a request was refused.
+Result<ResolvedPath> resolve_any_path(const reader::Repository& repository,
+                                      const store::ObjectId& head, const std::string& text) {
+  auto valid = resolve_path(repository, head, text);
+  if (valid) return valid;
+  ResolvedPath rejected{.path = text};
+  if (const std::size_t colon = text.find(':');
+      !text.starts_with('/') && colon != std::string::npos) {
+    const auto domain_path = resolve_path(repository, head, text.substr(0, colon + 1));
+    if (!domain_path) return valid;
+    rejected = *domain_path;
+    rejected.path += '/' + text.substr(colon + 1);
+  }
+  rejected.path = store::refused_path(rejected.path, 0);
+  if (!rejected.path.starts_with('/')) return valid;
+  const bool is_recorded = VXS_TRY(reader::has_refusal_within(repository, rejected.path));
+  if (!is_recorded) return valid;
+  return rejected;
+}
+
 }  // namespace
 
 Result<NodeFilter> NodeFilter::resolve(const reader::Repository& repository,
@@ -63,7 +86,7 @@ Result<NodeFilter> NodeFilter::resolve(const reader::Repository& repository,
   }
   for (const std::string& text : operands.paths) {
     auto resolved = VXS_TRY(has_wildcard(text) ? resolve_glob(repository, head, text)
-                                               : resolve_path(repository, head, text));
+                                               : resolve_any_path(repository, head, text));
     filter.paths_.push_back(std::move(resolved));
   }
   if (std::ranges::count(filter.paths_, std::string_view("/"), &ResolvedPath::path) != 0)

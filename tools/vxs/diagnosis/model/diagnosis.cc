@@ -203,6 +203,11 @@ void add_notes(Diagnosis& diagnosis) {
       diagnosis.notes.push_back(fmt::format("{}; {} of this kind recorded", finding.message,
                                             plural(entry.first, "refusal")));
   }
+  if (vm.omitted_refusals != 0) {
+    diagnosis.notes.push_back(
+        fmt::format("the history omitted at least {} of this VM or of a domain that serves it",
+                    plural(vm.omitted_refusals, "refused request")));
+  }
   const auto has = [&](Outcome outcome, std::string_view device_class) {
     return std::ranges::any_of(diagnosis.devices, [&](const Device& device) {
       return device.outcome == outcome && device.record.device_class == device_class;

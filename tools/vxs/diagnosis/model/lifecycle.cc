@@ -121,7 +121,11 @@ class Replayer {
     const auto event = store::DomainEvent::parse(text);
     if (auto refusal = store::parse_refusal(text)) {
       if (is_guest(stamp)) mark_guest_started(stamp);
-      append_bounded(vm_.refusals, {*std::move(refusal), stamp}, kMaxRefusals);
+      if (refusal->is_omission()) {
+        if (!vm_.ended_at) vm_.omitted_refusals += refusal->count;
+      } else if (refusal->is_denial() || !refusal->quota.empty()) {
+        append_bounded(vm_.refusals, {*std::move(refusal), stamp}, kMaxRefusals);
+      }
     } else if (stamp.actor.domid != vm_.domid) {
       apply_event_of_other_domain(event, stamp);
     } else if (event.op == store::Op::kIntroduced) {
