@@ -133,6 +133,15 @@ Result<void> write_matching_watches(Output& out, const reader::Repository& repos
     out.write(Colour::kYellow, "    incomplete: " + note);
     out.write("\n");
   }
+  if (!found->denied.empty()) {
+    out.write(Colour::kBold, "Watches that did not fire:");
+    out.write("\n");
+  }
+  for (const WatchMatch& match : found->denied) {
+    out.write(Colour::kCyan, fmt::format("    {}  ", name(match)));
+    out.write(fmt::format("{}  no permission to read {}\n", WatchFormatter::path(match.watch),
+                          labels.path(commit, match.first_path)));
+  }
   return {};
 }
 
@@ -141,15 +150,20 @@ Result<Json> matching_watches_json(const reader::Repository& repository,
   if (!can_fire_watches(commit)) return Json();
   WatchFormatter formatter(commit, labels);
   const auto found = VXS_TRY(find_matching_watches(repository, commit, formatter));
-  Json json{{"coverage", "not_recorded"}, {"notes", Json::array()}, {"matches", Json::array()}};
+  Json json{{"coverage", "not_recorded"},
+            {"notes", Json::array()},
+            {"matches", Json::array()},
+            {"denied", Json::array()}};
   if (!found) return json;
   json["coverage"] = found->notes.empty() ? "complete" : "incomplete";
   json["notes"] = found->notes;
-  for (const WatchMatch& match : found->matches) {
-    Json& item = json["matches"].emplace_back(formatter.json(match.watch));
+  const auto add = [&](Json& list, const WatchMatch& match) {
+    Json& item = list.emplace_back(formatter.json(match.watch));
     item["changed_path"] = match.first_path;
     item["changed_path_count"] = match.path_count;
-  }
+  };
+  for (const WatchMatch& match : found->matches) add(json["matches"], match);
+  for (const WatchMatch& match : found->denied) add(json["denied"], match);
   return json;
 }
 

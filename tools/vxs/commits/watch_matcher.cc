@@ -102,18 +102,33 @@ class WatchMatcher {
   Result<void> match(const store::WatchEvent& watch) {
     std::set<std::string_view> paths;
     std::string_view first;
+    WatchMatch denied{watch};
     for (const Fired& fired : fired_) {
       const bool is_covered = watch_covers(watch, fired.path);
       if (!is_covered && !(fired.is_removed && watch_is_within(watch, fired.path))) continue;
       const bool is_visible =
           VXS_TRY(is_covered ? sees_change(watch.client, fired) : sees_removal_above(watch));
-      if (!is_visible) continue;
       const std::string_view path = is_covered ? fired.path : watch.path;
+      if (!is_visible) {
+        const bool is_denied = VXS_TRY(is_unreadable(watch.client, path));
+        if (is_denied && denied.path_count++ == 0) denied.first_path = path;
+        continue;
+      }
       if (paths.empty()) first = path;
       paths.insert(path);
     }
     if (!paths.empty()) result_.matches.push_back({watch, std::string(first), paths.size()});
+    if (paths.empty() && denied.path_count != 0) result_.denied.push_back(std::move(denied));
     return {};
+  }
+
+  /// Returns true if an invisible change is due to permissions, rather than to a missing node.
+  Result<bool> is_unreadable(const store::WatchClient& client, std::string_view path) const {
+    if (client.is_privileged) return false;
+    if (protocol::is_special(path)) return true;
+    const auto old_node = VXS_TRY(before_.find(path));
+    const auto new_node = VXS_TRY(after_.find(path));
+    return old_node || new_node;
   }
 
   /// D7, D8, D13 and D19.

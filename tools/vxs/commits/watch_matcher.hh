@@ -28,6 +28,7 @@ struct WatchMatch {
 };
 struct WatchMatches {
   std::vector<WatchMatch> matches;
+  std::vector<WatchMatch> denied;  ///< They cover only changes that their client cannot read.
   std::vector<std::string> notes;  ///< The reasons why `matches` may be inexact.
 };
 
