@@ -371,7 +371,12 @@ std::size_t Branch::rebase(const Head& head, std::size_t steps) {
 // --- commit ------------------------------------------------------------------------
 
 Branch::Attempt Branch::attempt() const noexcept {
-  if (doomed() && outcome_) return {.base_seq = outcome_->base_seq, .changes = outcome_->changes};
+  const auto is_late_write = [](const LoggedOperation& logged) {
+    return logged.doomed && logged.operation.kind >= OperationKind::kWrite;
+  };
+  if (doomed() && outcome_ &&
+      (work_->changes().empty() || std::ranges::none_of(log_, is_late_write)))
+    return {.base_seq = outcome_->base_seq, .changes = outcome_->changes};
   return {.base_seq = base_seq_, .changes = work_->changes()};
 }
 

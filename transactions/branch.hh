@@ -113,8 +113,8 @@ class Branch {
     Seq base_seq = 0;
     std::span<const store::Change> changes{};
   };
-  /// Returns the uncommitted changes and the version that they apply to. For a doomed branch, these
-  /// are the changes from before it was doomed. Valid until the branch is modified.
+  /// Returns the uncommitted changes and the version that they apply to. A doomed branch keeps its
+  /// earlier version unless it has written since. Valid until the branch is modified.
   [[nodiscard]] Attempt attempt() const noexcept;
 
   /// The size of the requests and their changes. It is an upper bound on the size of the journal
