@@ -8,10 +8,12 @@
 #include <algorithm>
 #include <array>
 #include <string_view>
+#include <utility>
 
 #include "protocol/escape.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/numbers.hh"
+#include "store/base/text.hh"
 
 namespace vxs::process {
 namespace {
@@ -49,18 +51,55 @@ std::string read_systemd_unit(pid_t pid) {
   return std::string(unit.substr(0, std::min(unit.find(' '), kMaxLength)));
 }
 
+/// Returns the options of an interpreter that take no argument and are still followed by a script.
+/// Returns "" for any other program.
+std::string_view interpreter_flags(std::string_view name) noexcept {
+  if (name == "sh" || name == "bash" || name == "dash" || name == "ksh" || name == "zsh")
+    return "aefluvx";
+  if (name.starts_with("python")) return "bBEIOPqsSuv";
+  return name == "perl" || name == "ruby" ? "wT" : "";
+}
+
+/// Replaces the name of an interpreter by that of its script. Other arguments may be secret, so the
+/// name stays after any unknown option, such as -c.
+std::string name_after_script(pid_t pid, std::string name) {
+  constexpr std::size_t kMaxNameBytes = 15;  // As for a script that the kernel starts.
+  const std::string_view flags = interpreter_flags(name);
+  if (flags.empty()) return name;
+  const std::string arguments = read_proc_file(pid, "cmdline");
+  std::string_view rest = arguments;
+  consume_until(rest, '\0');
+  std::string_view word = consume_until(rest, '\0');
+  while (word.size() > 1 && word.front() == '-' &&
+         word.find_first_not_of(flags, 1) == std::string_view::npos) {
+    word = consume_until(rest, '\0');
+  }
+  if (word.starts_with('-') || word.starts_with('+') || word.starts_with("/dev/")) return name;
+  word = word.substr(word.rfind('/') + 1, kMaxNameBytes);
+  return word.empty() ? name : std::string(word);
+}
+
+/// Returns true for a program that runs a command for its own parent, and waits for it.
+bool is_command_wrapper(std::string_view name) noexcept {
+  return name == "timeout" || name == "flock" || name == "xargs" || name == "sudo" ||
+         name == "time";
+}
+
 }  // namespace
 
-std::string read_command_name(pid_t pid) { return read_proc_file(pid, "comm"); }
+std::string read_command_name(pid_t pid) {
+  return name_after_script(pid, read_proc_file(pid, "comm"));
+}
 
 std::string CommandNameReader::read(pid_t pid) {
   if (pid == pid_) {
     // The file refers to a process, not to its pid, so this fails if the pid has been reused.
-    if (std::string name = read_start(file_); !name.empty()) return name;
+    if (std::string name = read_start(file_); !name.empty())
+      return name_after_script(pid, std::move(name));
   }
   pid_ = pid;
   file_ = open_proc_file(pid, "comm");
-  return read_start(file_);
+  return name_after_script(pid, read_start(file_));
 }
 
 /// /proc/PID/stat has the form "812 (name) S 790 …", where the name can contain any character.
@@ -94,10 +133,17 @@ std::string describe_parent(pid_t pid, uid_t uid, CommandNameReader& parent_name
   if (const std::string unit = read_systemd_unit(pid); !unit.empty()) {
     text += "unit=" + protocol::escaped(unit) + ' ';
   }
-  const pid_t parent = read_parent_pid(pid);
+  pid_t parent = read_parent_pid(pid);
   if (parent == 0) return text.substr(0, text.size() - (text.empty() ? 0 : 1));
-  return text +
-         fmt::format("pid={} command={}", parent, protocol::escaped(parent_names.read(parent)));
+  constexpr int kMaxWrappers = 4;
+  std::string name = parent_names.read(parent);
+  for (int i = 0; i < kMaxWrappers && is_command_wrapper(name); ++i) {
+    const pid_t caller = read_parent_pid(parent);
+    if (caller == 0) break;
+    parent = caller;
+    name = parent_names.read(parent);
+  }
+  return text + fmt::format("pid={} command={}", parent, protocol::escaped(name));
 }
 
 }  // namespace vxs::process

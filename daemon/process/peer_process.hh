@@ -9,7 +9,8 @@
 
 namespace vxs::process {
 
-/// Returns /proc/PID/comm, which is at most 15 arbitrary bytes, or "" if it cannot be read.
+/// Returns /proc/PID/comm, which is at most 15 arbitrary bytes, or "" if it cannot be read. For an
+/// interpreter such as bash or python3, returns the start of its script's file name instead.
 [[nodiscard]] std::string read_command_name(pid_t pid);
 
 /// Like read_command_name(), but faster for repeated calls with one pid, such as that of a script
@@ -31,7 +32,8 @@ class CommandNameReader {
 /// unit=ssh.service pid=790 command=vif-bridge":
 /// - `login` is the uid of the user who logged in, which `sudo` does not change.
 /// - `unit` is the systemd unit.
-/// - `pid` and `command` describe the parent. `command` is escaped and always comes last.
+/// - `pid` and `command` describe the parent, skipping wrappers such as `timeout`. `command` is
+///   escaped and always comes last.
 ///
 /// Fields that are not available in /proc are omitted. Returns "" if the process has exited or its
 /// pid has been reused by a user other than `uid`.

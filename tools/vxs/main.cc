@@ -1,5 +1,7 @@
 // Entry point of vxs, the tool that inspects the state and history of vxenstored. See
 // docs/man/vxs.1.
+#include <sys/prctl.h>
+
 #include <cerrno>
 #include <csignal>
 #include <cstring>
@@ -42,6 +44,7 @@ void initialise_libgit2_without_entropy() {
 
 int main(int argc, char** argv) {
   using namespace vxs::tools;
+  (void)::prctl(PR_SET_NAME, "vxs");  // The web UI starts this program as /proc/self/exe.
   try {
     int exit_code = kExitOk;
     auto invocation = parse_command_line(all_commands(), argc, argv, exit_code);
