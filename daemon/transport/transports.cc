@@ -43,7 +43,7 @@ void Transports::flush() {
 }
 
 bool Transports::sync_and_flush() {
-  server_.refusals().flush();
+  deps_.server.refusals().flush();
   store::Journal& journal = deps_.journal;
   flush();
   const auto deadline = deps_.clock.monotonic_us() + kSyncTimeoutUs;

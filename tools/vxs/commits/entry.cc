@@ -67,7 +67,7 @@ Json commit_time_json(const reader::HistoryCommit& commit) {
 void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels) {
   if (commit.event() == store::Op::kRefused && reader::domain_of(commit)) {
     const EntrySummary summary = summarise_entry(commit, labels);
-    out.write(Colour::kCyan, summary.vm);
+    out.write(Colour::kCyan, summary.author.empty() ? summary.vm : summary.author);
     out.write(": " + summary.description);
     return;
   }

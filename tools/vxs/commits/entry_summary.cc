@@ -199,6 +199,11 @@ EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabe
   const auto domid = reader::domain_of(commit);
   if (const std::string_view event = commit.domain_event(); !event.empty() && domid) {
     const auto refusal = store::parse_refusal(event);
+    if (refusal && (*domid == 0 || !commit.message.connection.command().empty())) {
+      return {.author = commit_author(commit, labels),
+              .vm = "",
+              .description = describe_refusal(*refusal, commit, labels)};
+    }
     return {
         .author = "",
         .vm = label(*domid),

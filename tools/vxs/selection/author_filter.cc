@@ -97,7 +97,7 @@ bool AuthorFilter::matches(const reader::HistoryCommit& commit) const {
   if (matches_domain(*domid, commit.seq())) return true;
   const store::ConnectionTrailer& connection = commit.message.connection;
   if (text_ == kKernelAuthor && *domid == 0 && connection.command().empty())
-    return commit.domain_event().empty();
+    return commit.domain_event().empty() || commit.event() == store::Op::kRefused;
   const auto is_selected = [&](std::string_view process) {
     return matches_process(store::process_field(process, "command"),
                            store::process_field(process, "pid"),
