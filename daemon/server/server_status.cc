@@ -42,6 +42,7 @@ client::Status server_status(Server& server) {
   status.requests = counters.requests;
   status.failed_requests = counters.errors;
   status.refused_requests = counters.refusals;
+  status.omitted_refusals = server.refusals().omitted_count();
   status.commits = counters.commits;
   status.merges = counters.merges;
   status.conflicts = counters.conflicts;

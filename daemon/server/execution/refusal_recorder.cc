@@ -83,6 +83,7 @@ void RefusalRecorder::add(const store::RequestRefused& refusal, const Peer& peer
       recorder_.record_refusal(refusal, origin)) {
     return;
   }
+  ++omitted_count_;
   client.omitted.add(refusal, now);
   client.peer = peer;
   client.started_by = origin.started_by;

@@ -42,6 +42,7 @@ class RefusalRecorder {
   void flush();
   /// Like flush(), but at a limited rate, because monitoring queries the daemon continuously.
   void flush_for_query();
+  [[nodiscard]] std::uint64_t omitted_count() const noexcept { return omitted_count_; }
 
  private:
   /// A ring, or all socket connections of one program. A tool such as xenstore-write counts for the
@@ -73,6 +74,7 @@ class RefusalRecorder {
   std::map<transactions::Owner, Client> rings_;
   std::map<std::string, Client> programs_;
   std::int64_t next_sweep_us_ = 0;
+  std::uint64_t omitted_count_ = 0;
 };
 
 }  // namespace vxs::daemon

@@ -284,6 +284,8 @@ class SummaryWriter {
       row("", count(daemon.unrecorded_transactions, "failed transaction") +
                   " not recorded: low journal space");
     }
+    if (daemon.omitted_refusals.value_or(0) != 0)
+      row("", count(daemon.omitted_refusals, "refused request") + " omitted from the history");
     row("journal", fmt::format("{} of {} in {}", size(daemon.journal_bytes),
                                size(daemon.journal_limit_bytes), health_.journal_dir));
     row("history",
