@@ -8,6 +8,11 @@ vxs_add_test(races_recording
   RUNS vxs
   LABELS sanitize_long)
 
+vxs_add_test(races_refusals
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/refusals_test.py
+  RUNS vxenstored vxs
+  LABELS sanitize_long)
+
 vxs_add_test(races_same_name
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/same_name_test.py
   RUNS vxenstored vxs

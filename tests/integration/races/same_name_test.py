@@ -2,33 +2,12 @@
 
 import os
 import signal
-import subprocess
-import time
 import unittest
 
-from clients import Client
-from history import BUILD, ENVIRONMENT, HistoryTest
-
-DAEMON = BUILD / "daemon/vxenstored"
+from live_history import LiveHistoryTest
 
 
-class SameNameTest(HistoryTest):
-    def setUp(self):
-        super().setUp()
-        self.directory.chmod(0o755)  # A daemon that root starts changes its user.
-        self.repository = self.directory / "state/history.git"
-        pid_file = self.directory / "pid"
-        self.supervisor = self.enterContext(subprocess.Popen(
-            [DAEMON, "--no-fork", "--xen", "off", "--pid-file", pid_file],
-            env=ENVIRONMENT | {"XENSTORED_RUNDIR": self.directory}))
-        self.addCleanup(self.supervisor.terminate)
-        while not pid_file.exists() or not pid_file.read_text():
-            self.assertIsNone(self.supervisor.poll())
-            # Delay: the polling interval.
-            time.sleep(0.02)
-        self.client = Client(self.directory / "socket", "xl")
-        self.addCleanup(self.client.close)
-
+class SameNameTest(LiveHistoryTest):
     def prepare(self, domid, name):
         """Returns a function that commits the new domain."""
         options = {"transaction_id": int(self.client.call("start"))}
@@ -50,15 +29,6 @@ class SameNameTest(HistoryTest):
         self.assertRegex(" ".join(self.screen("show", failed["seq"]).split()),
                          r"#\d+ by xl\S+ gave another domain the same name \(/local/domain/2/name\)")
         self.assertIn("same name for two domains", self.screen("top", "conflicts"))
-
-    def daemon_pid(self):
-        return int(subprocess.check_output(["pgrep", "-x", "-P", str(self.supervisor.pid), "xenstored"]))
-
-    def live_update(self):
-        before = self.daemon_pid()
-        self.assertEqual(self.client.call("control", "live-update", "-f", str(DAEMON)), "OK")
-        self.assertEqual(self.client.call("control", "live-update", "-s"), "OK")
-        self.assertNotEqual(self.daemon_pid(), before)
 
     def test_only_the_duplicate_conflicts(self):
         self.race(lambda: None)

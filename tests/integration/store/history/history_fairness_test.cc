@@ -115,6 +115,7 @@ TEST_F(HistoryFairnessTest, RecordsWithoutCommitsEndNoEpoch) {
   }
   store::RepositoryFiles files(*env, repository, false);
   EXPECT_THAT(store::read_epochs(files).value(), testing::SizeIs(1));
+  EXPECT_EQ(lines(log("--format=%s --grep=OMITTED main")).size(), 1U);
 }
 
 TEST_F(HistoryFairnessTest, GuestPaysForItsBackends) {

@@ -129,6 +129,33 @@ TEST_F(LiveEvidence, QuotaShowsWhichSubtreeFillsDriverDomain) {
   EXPECT_THAT(vxs({"log", "--vm", "app"}), HasSubstr("netvm (dom1): " + refusal));
 }
 
+TEST_F(LiveEvidence, ShowExplainsDenialAndUnfiredWatch) {
+  support::FakeGuest& guest = start_guest(1, "app");
+  ASSERT_EQ(
+      start_guest(2, "watcher").call(support::kWatch, support::zstrings({"/tool", "t"})).error(),
+      "");
+  support::write_or_throw(dom0_, "/tool/port", "7");
+  const auto change = first_object({"show", "HEAD"});
+  EXPECT_EQ(change["watches"]["denied"].size(), 1U);
+  EXPECT_THAT(vxs({"show", "HEAD"}), HasSubstr("/tool  no permission to read /tool/port"));
+  support::write_or_throw(dom0_, "/tool/port", "8");
+  for (const char* path : {"/tool/port", "/tool/port/missing"}) {
+    ASSERT_EQ(support::write(guest, path, ""), "EACCES");
+    const auto denial = first_object({"show", "HEAD"})["details"]["denial"];
+    EXPECT_EQ(denial["path"], "/tool/port");
+    EXPECT_EQ(denial["set_seq"], change["seq"]);
+    EXPECT_THAT(vxs({"show", "HEAD"}), HasSubstr("had the permissions n0"));
+  }
+}
+
+TEST_F(LiveEvidence, OmittedRefusalsAreCountedBeforeTheRelease) {
+  support::FakeGuest& guest = start_guest(1, "app");
+  for (int i = 0; i < 50; ++i) ASSERT_EQ(support::write(guest, "/tool", ""), "EACCES");
+  ASSERT_EQ(dom0_.call(support::kRelease, support::zstrings({"1"})).error(), "");
+  EXPECT_THAT(run({"why", "app"}).out, HasSubstr("omitted at least 47 refused requests"));
+  EXPECT_THAT(run({"status"}).out, HasSubstr("47 refused requests omitted"));
+}
+
 class RecordedEvidence : public history_test::HistoryFixture {
  protected:
   static constexpr const char* kUuid = "11111111-2222-4333-8444-555555555555";

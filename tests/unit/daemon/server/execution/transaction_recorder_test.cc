@@ -114,6 +114,17 @@ TEST_F(TransactionRecords, CommitHasItsStepsAndItsStartDespiteARebase) {
   EXPECT_EQ(server.counters().merges, 1U);
 }
 
+TEST_F(TransactionRecords, DoomedTransactionHasItsLaterWrites) {
+  reset_tree();
+  const TxId id = open(dom0, "read /d/a; write /d/early 1");
+  run(other, "write /d/a 1");
+  rebase();
+  run(dom0, "write /d/late 1", id);
+  ASSERT_EQ(end(dom0, id), "EAGAIN");
+  EXPECT_EQ(last.change_count, 2U);
+  EXPECT_EQ(last.cause, head.seq());
+}
+
 TEST_F(TransactionRecords, LongValueIsOmittedAndNeverTruncated) {
   run(dom0, fmt::format("begin; write /a {:x<257}; read /a; commit", ""));
   EXPECT_EQ(last.steps, (Texts{"WRITE /a (257 bytes)", "READ /a (257 bytes)"}));

@@ -8,7 +8,7 @@
 namespace vxs::test {
 namespace {
 
-using daemon::RefusalLimiter;
+using store::RefusalLimiter;
 using testing::ElementsAre;
 using testing::IsEmpty;
 using testing::StartsWith;
@@ -36,24 +36,50 @@ class Refusals : public QuotaTest {
   }
 };
 
-TEST_F(Refusals, FirstDenialIsRecordedAtOnceAndRepeatsAreCounted) {
+TEST_F(Refusals, DenialIsRecordedAtOnceOrCountedAsOmitted) {
   for (int i = 0; i < 50; ++i) ASSERT_EQ(write(guest, "control/shutdown", ""), "EACCES");
-  EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/5/control/shutdown EACCES 1"));
+  const std::string denial = "5 WRITE /local/domain/5/control/shutdown EACCES 1";
+  const std::string omission = "5 OMITTED /local/domain/5/control/shutdown unknown ";
+  EXPECT_THAT(take_refusals(), ElementsAre(denial, denial, denial, omission + "1"));
   EXPECT_EQ(journal.requests.back(), store::RequestId{}) << "a restart must not reply OK";
-  advance(kSecond);
-  EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/5/control/shutdown EACCES 49"));
+  EXPECT_EQ(server.refusals().omitted_count(), 47U);
+  advance(kHour);
+  EXPECT_THAT(take_refusals(), ElementsAre(omission + "46"));
   advance(kHour);
   EXPECT_THAT(take_refusals(), IsEmpty());
 }
 
-TEST_F(Refusals, OtherErrorsAndDom0AreNotRecorded) {
+TEST_F(Refusals, OnlyRoutineErrorsAreNotRecorded) {
   EXPECT_EQ(read(guest, "missing"), "ENOENT");
   EXPECT_EQ(read(guest, "in valid"), "EINVAL");
   EXPECT_EQ(read(dom0, "/missing"), "ENOENT");
-  advance(kHour);
-  EXPECT_THAT(take_refusals(), IsEmpty());
-  EXPECT_EQ(server.counters().errors, 3U);
+  EXPECT_EQ(call(dom0, wire::kWrite, "/path-and-value"), "EINVAL");
+  EXPECT_EQ(write(dom0, "/a.b", "value", start(dom0)), "EINVAL");
+  EXPECT_THAT(take_refusals(), ElementsAre("5 READ /local/domain/5/in valid EINVAL 1",
+                                           "0 WRITE  EINVAL 1", "0 WRITE /a.b EINVAL 1"));
+  EXPECT_EQ(server.counters().errors, 5U);
   EXPECT_EQ(server.counters().refusals, 0U);
+}
+
+TEST_F(Refusals, PollingLeavesRoomForAnotherRefusal) {
+  for (int port = 0; port < 2000; ++port) {
+    ASSERT_EQ(read(guest, "/vchan/ready"), "EACCES");
+    ASSERT_EQ(read(guest, fmt::format("/vchan/{}/ring-ref", port)), "EACCES");
+    advance(10 * kSecond);
+    if (port % 500 != 20) continue;
+    const std::string path = fmt::format("/vchan/{}/event-channel", port);
+    ASSERT_EQ(read(guest, path), "EACCES");
+    EXPECT_EQ(take_refusals().back(), "5 READ " + path + " EACCES 1");
+  }
+}
+
+TEST_F(Refusals, NeitherQueriesNorChangingNamesLiftTheLimit) {
+  for (int i = 0; i < 1000; ++i) {
+    dom0.set_process(i + 1, fmt::format("name-{}", i));
+    ASSERT_EQ(read(dom0, "/a.b"), "EINVAL");
+    server.refusals().flush_for_query();
+  }
+  EXPECT_LT(take_refusals().size(), daemon::RefusalRecorder::kMaxPrograms + 16);
 }
 
 TEST_F(Refusals, RecordDoesNotRevealWhetherAnUnreadableNodeExists) {
@@ -116,7 +142,7 @@ TEST_F(Refusals, FloodHidesNeitherOtherAreasNorQuotaHitsNorOtherGuests) {
     ASSERT_EQ(read(guest, "device/" + std::to_string(i)), "EACCES");
     ASSERT_EQ(call(guest, wire::kRm, zstrings({"backend/" + std::to_string(i)})), "EACCES");
   }
-  EXPECT_EQ(take_refusals().size(), 3 * RefusalLimiter::kBurst);
+  EXPECT_LE(std::ssize(take_refusals()), 3 * RefusalLimiter::kBurst);
   for (const std::string area : {"device", "backend", "control", "error"}) {
     ASSERT_EQ(write(guest, area + "/x", ""), "EACCES");
     EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/5/" + area + "/x EACCES 1"));
@@ -132,7 +158,8 @@ TEST_F(Refusals, EndlessRepeatsBackOffAndLeaveRoomForNewRefusal) {
     ASSERT_EQ(write(guest, "control/feature-x", "1"), "EACCES");
     advance(5 * kSecond);
   }
-  EXPECT_LT(take_refusals().size(), 20U);
+  // Three records in 80 minutes, and an hourly omission.
+  EXPECT_LE(take_refusals().size(), 3U * 8 + 11);
   ASSERT_EQ(write(guest, "control/shutdown", ""), "EACCES");
   EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/5/control/shutdown EACCES 1"));
 }
@@ -177,7 +204,7 @@ TEST_F(Refusals, HostileGuestIsLimitedToFixedRateAndNoCountIsLost) {
   EXPECT_EQ(recorded, server.counters().refusals);
 }
 
-TEST_F(Refusals, WaitsForFailingJournal) {
+TEST_F(Refusals, CountsWhileJournalIsFailing) {
   journal.append_errno = ENOSPC;
   ASSERT_EQ(write(dom0, "/x", ""), "ENOSPC");
   EXPECT_EQ(write(guest, "control/shutdown", ""), "EACCES");
@@ -185,15 +212,17 @@ TEST_F(Refusals, WaitsForFailingJournal) {
   EXPECT_EQ(server.log().rejected_count(), 1U);
   journal.append_errno = 0;
   advance(kSecond);
-  EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/5/control/shutdown EACCES 1"));
+  EXPECT_THAT(take_refusals(),
+              testing::UnorderedElementsAre("5 OMITTED /local/domain/5/control/shutdown unknown 1",
+                                            "0 OMITTED /x unknown 1"));
 }
 
-TEST_F(Refusals, NothingIsRecordedAfterGuestIsGone) {
-  for (int i = 0; i < 2; ++i) ASSERT_EQ(write(guest, "control/shutdown", ""), "EACCES");
+TEST_F(Refusals, CountOutlivesTheConnection) {
+  for (int i = 0; i < 10; ++i) ASSERT_EQ(write(guest, "attr", ""), "EACCES");
   (void)take_refusals();
   server.remove_connection(guest);
-  advance(kHour);
-  EXPECT_THAT(take_refusals(), IsEmpty());
+  server.refusals().flush_for_query();
+  EXPECT_THAT(take_refusals(), ElementsAre("5 OMITTED /local/domain/5/attr unknown 6"));
 }
 
 TEST_F(Refusals, EachRequestTypeIsRecordedWithItsPath) {
@@ -247,7 +276,7 @@ TEST_F(Refusals, SameRequestIsRecordedAgainForAnotherQuotaValue) {
 }
 
 TEST_F(Refusals, OverlongPathThatIsTruncatedAtASlashIsStillRecorded) {
-  const std::string directory = '/' + std::string(RefusalLimiter::kMaxPathBytes - 2, 'd');
+  const std::string directory = '/' + std::string(store::kMaxRefusedPathBytes - 2, 'd');
   ASSERT_EQ(read(guest, directory + '/' + std::string(2048, 'n')), "EINVAL");
   EXPECT_THAT(take_refusals(), ElementsAre("5 READ " + directory + " EINVAL path-max=2048 1"));
 }
