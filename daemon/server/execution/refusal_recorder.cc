@@ -125,7 +125,8 @@ void RefusalRecorder::record_dropped_events() {
 
 void RefusalRecorder::tick() {
   constexpr std::int64_t kSweepIntervalUs = 1'000'000;
-  constexpr auto kRefillUs = store::RefusalLimiter::kBurst * store::RefusalLimiter::kPeriodUs;
+  static constexpr auto kRefillUs =
+      store::RefusalLimiter::kBurst * store::RefusalLimiter::kPeriodUs;
   record_dropped_events();
   const std::int64_t now = clock_.monotonic_us();
   if (now < next_sweep_us_) return;

@@ -38,7 +38,7 @@ bool parse_refusal_word(std::string_view word, std::string& out) {
 
 std::string Refusal::stored_path() const {
   if (!is_omission()) return path;
-  return (path == "/" ? std::string() : path).append(kOmissionSuffix);
+  return std::string(path == "/" ? "" : path).append(kOmissionSuffix);
 }
 
 std::string format_refusal(const Refusal& refusal) {
