@@ -220,11 +220,15 @@ std::optional<XenOperation> match_toolstack_operation(std::span<const FormattedC
   if (changes.size() == 1 && changes.front().kind == ChangeKind::kWrite) return std::nullopt;
   std::vector<PlacedChange> placed;
   placed.reserve(changes.size());
-  for (const FormattedChange& change : changes) placed.push_back(place_change(change));
+  const bool is_single = !has_several_explicit(changes);
+  for (const FormattedChange& change : changes) {
+    // A stray write recreates the missing ancestors of its node, but no domain or device.
+    if (!is_single || !change.implicit) placed.push_back(place_change(change));
+  }
   if (auto found = match_domain(placed, ChangeKind::kCreate, actor)) return found;
   if (auto found = match_devices(placed, ChangeKind::kCreate)) return found;
   if (auto found = match_domain(placed, ChangeKind::kRemove, actor)) return found;
-  if (has_several_explicit(changes)) {
+  if (!is_single) {
     for (const auto match : {match_unplug, match_medium, match_settings}) {
       if (auto found = match(placed)) return found;
     }
