@@ -44,8 +44,10 @@ vxs_library(vxs_tool
     commits/log_printer.cc
     commits/log_text.cc
     commits/matching_watches.cc
+    commits/race_format.cc
     commits/refusal_format.cc
     commits/transaction.cc
+    commits/watch_entry.cc
     commits/watch_matcher.cc
     selection/author_filter.cc
     selection/grep_pattern.cc

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "protocol/escape.hh"
+#include "store/base/numbers.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/transaction_steps.hh"
 #include "store/history/reader/revision_lookup.hh"
@@ -77,9 +78,47 @@ Result<RetryChain> find_attempts(const Repository& repository, const HistoryComm
   return chain;
 }
 
+Result<void> RetryOutcomes::search(Retries& retries, Seq seq) {
+  if (retries.searched_from <= seq) return {};
+  std::size_t count = 0;
+  const auto visit = [&](const IndexPart& part, std::size_t, const CommitIdLookup& id_of) {
+    if (++count <= retries.searched_parts) return true;
+    const auto found = find_keys(part, CommitKey::Kind::kRetry);
+    for (const auto& match : found.matches) {
+      retries.newest.try_emplace(parse_integer<Seq>(found.key(match).text).value_or(0),
+                                 id_of(match.commit));
+    }
+    retries.searched_parts = count;
+    retries.searched_from = part.oldest_seq();
+    return retries.searched_from > seq;
+  };
+  return walk_index_parts(repository_, retries.head, visit);
+}
+
+Result<std::optional<bool>> RetryOutcomes::has_succeeded(const HistoryCommit& entry) {
+  const DetailTrailers& details = entry.message.details;
+  const auto is_success = [](const HistoryCommit& attempt) {
+    const auto& outcome = attempt.message.outcome;
+    return std::optional(outcome && outcome->kind == AttemptOutcome::kUnchanged);
+  };
+  if (!entry.is_failed_transaction() || !details.started_us) return std::optional<bool>();
+  if (!entry.message.conflict) return is_success(entry);
+  if (applied_.head.is_null()) {
+    failed_.head = VXS_TRY(repository_.failed_head());
+    applied_.head = VXS_TRY(repository_.main_head());
+  }
+  const Seq first = details.retry ? details.retry->first : entry.seq();
+  VXS_TRY(search(applied_, entry.seq()));
+  if (applied_.newest.contains(first)) return std::optional(true);
+  VXS_TRY(search(failed_, entry.seq()));
+  const auto last = failed_.newest.find(first);
+  if (last == failed_.newest.end()) return std::optional(false);
+  const CommitHead link = VXS_TRY(read_commit_head(repository_, last->second));
+  return read_commit(repository_, link.second_parent).map(is_success);
+}
+
 std::vector<std::string_view> accessed_paths(const HistoryCommit& commit) {
   std::vector<std::string_view> paths;
-  if (!commit.is_failed_transaction()) return paths;
   const StepList list = expand_steps(commit.message);
   paths.reserve(list.steps.size() + 1);
   for (const StepTrailer& step : list.steps) paths.push_back(step.path);

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -32,7 +33,30 @@ struct RetryChain {
 [[nodiscard]] Result<RetryChain> find_attempts(const Repository& repository,
                                                const HistoryCommit& transaction);
 
-/// Returns the paths of a failed transaction's steps and of its conflict, which filters match in
+/// Determines whether failed transactions eventually succeeded. It searches each part of the index
+/// once, so use one object for a whole query. `repository` must outlive it.
+class RetryOutcomes {
+ public:
+  explicit RetryOutcomes(const Repository& repository) : repository_(repository) {}
+
+  /// Returns nullopt unless `entry` is on `failed` and its retries were recorded. Errors: kIo.
+  [[nodiscard]] Result<std::optional<bool>> has_succeeded(const HistoryCommit& entry);
+
+ private:
+  struct Retries {
+    Seq searched_from = ~Seq{0};
+    std::size_t searched_parts = 0;
+    ObjectId head{};
+    std::map<Seq, ObjectId> newest{};  ///< By first attempt.
+  };
+  /// Adds the retries after record `seq`.
+  Result<void> search(Retries& retries, Seq seq);
+
+  const Repository& repository_;
+  Retries applied_, failed_;
+};
+
+/// Returns the paths of a transaction's steps and of its conflict, which filters match in
 /// addition to its requests. Returns none for other commits. The result refers to `commit`.
 [[nodiscard]] std::vector<std::string_view> accessed_paths(const HistoryCommit& commit);
 

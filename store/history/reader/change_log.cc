@@ -290,6 +290,20 @@ Result<void> select_until(const Repository& repository, std::int64_t from_us, st
   return report_missing_at_end(repository, position, filter);
 }
 
+Result<Seq> last_seq_within(const Repository& repository, const ObjectId& head,
+                            const LogFilter& filter) {
+  Seq seq = 0;
+  const ChainQuery query{.up_to_seq = filter.up_to_seq, .until_us = filter.until_us};
+  VXS_TRY(walk_chain(repository, head, query, [&](const CommitHead& commit, const std::string&) {
+    if (commit.seq > filter.up_to_seq.value_or(commit.seq) ||
+        commit.time_us > filter.until_us.value_or(commit.time_us))
+      return true;
+    seq = commit.seq;
+    return false;
+  }));
+  return seq;
+}
+
 Result<void> walk_log(const Repository& repository, const ObjectId& head, const LogFilter& filter,
                       const std::function<bool(const HistoryCommit&)>& visit) {
   return LogWalker(repository, filter, visit).run(head);

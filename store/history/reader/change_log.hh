@@ -37,6 +37,11 @@ struct LogFilter {
   bool only_transactions = false;
   bool only_overwrites = false;  ///< Only transactions that have an `Overwrote:` trailer.
 
+  /// Returns true if a record is within the bounds on sequence numbers and times.
+  [[nodiscard]] bool includes(Seq seq, std::int64_t time_us) const noexcept {
+    return after_seq < seq && seq <= up_to_seq.value_or(seq) &&
+           since_us.value_or(time_us) <= time_us && time_us <= until_us.value_or(time_us);
+  }
   /// Returns a query that has only the bounds on sequence numbers and times.
   [[nodiscard]] ChainQuery range() const {
     return {
@@ -51,6 +56,11 @@ struct LogFilter {
 /// they also hold for misdated changes. Errors: those of locate_time().
 [[nodiscard]] Result<void> select_until(const Repository& repository, std::int64_t from_us,
                                         std::int64_t to_us, LogFilter& filter);
+
+/// Returns the sequence number of the newest commit from `head` within the upper bounds of
+/// `filter`, or 0 if there is none. Errors: kIo.
+[[nodiscard]] Result<Seq> last_seq_within(const Repository& repository, const ObjectId& head,
+                                          const LogFilter& filter);
 
 /// Calls `visit` for each matching commit reachable from `head`, and from the current head of
 /// `failed` if that is selected, newest first, until it returns false. The records of a squashed

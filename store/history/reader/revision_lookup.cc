@@ -116,9 +116,7 @@ Result<Revision> parse_base_revision(const Repository& repository, std::string_v
   constexpr std::size_t kPrintedIdDigits = 10;
   auto revision = parse_simple_revision(text);
   if (revision && revision->kind == Revision::Kind::kTime) {
-    // An ingested log ends in the past, so "1h" and "07:24" are relative to its last line. In a
-    // copy, which may still be updated, that applies only to a time without a date.
-    const bool lacks_date = text.find(':') <= 2;
+    // A copy or an ingested log ends in the past, so "1h" and "07:24" are relative to its end.
     const auto head = repository.main_head().and_then(
         [&](const ObjectId& id) { return read_commit(repository, id); });
     std::int64_t head_us = 0;
@@ -127,7 +125,7 @@ Result<Revision> parse_base_revision(const Repository& repository, std::string_v
       head_us = time_reached(repository, newest).value_or(newest.time_us);
     }
     if (head && head->source().has_times() &&
-        (head->source().is_ingested() || (repository.is_copy() && lacks_date))) {
+        (head->source().is_ingested() || repository.is_copy())) {
       revision = parse_simple_revision(text, head_us / kSecondUs);
     }
     if (head && revision && revision->from_us > head_us) {
@@ -297,10 +295,8 @@ Result<ObjectId> find_seq(const Repository& repository, Seq seq) {
     }
     VXS_TRY(check_recorded(repository, *head, seq));
     VXS_TRY(report_gaps(repository, *head, exactly));
-    return not_found(
-        fmt::format("cannot find a commit for #{}: it did not change any node, or was not recorded",
-                    seq),
-        fmt::format("if it registered a watch, run 'vxs watches --at {}'", seq));
+    return not_found(fmt::format(
+        "cannot find a commit for #{}: it did not change any node, or was not recorded", seq));
   }
   return found;
 }

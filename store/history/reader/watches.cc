@@ -9,12 +9,12 @@
 
 #include "store/base/checksum_line.hh"
 #include "store/base/read_text.hh"
+#include "store/base/time_text.hh"
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/tree_view.hh"
 
 namespace vxs::store::reader {
-namespace {
 
 /// The log in one commit.
 struct StoredWatchLog {
@@ -22,6 +22,9 @@ struct StoredWatchLog {
   WatchLogHeader header;
   std::string newest;
 };
+
+namespace {
+
 using OptionalWatchLog = std::optional<StoredWatchLog>;
 
 Result<OptionalWatchLog> find_watch_log(const Repository& repository, const CommitHead& commit) {
@@ -98,6 +101,31 @@ Result<std::vector<WatchPeriod>> replay_watch_log(const Repository& repository,
   return periods;
 }
 
+/// Returns the log of a commit that is shortly after record `seq`, or that of the head.
+Result<OptionalWatchLog> find_watch_log_after(const Repository& repository, const ObjectId& head,
+                                              Seq seq) {
+  const Seq head_seq = VXS_TRY(read_commit_head(repository, head)).seq;
+  const Seq distance = head_seq - std::min(head_seq, seq);
+  for (Seq margin = 64; margin != 0 && margin < distance; margin *= 4) {
+    std::optional<CommitHead> found;
+    const ChainQuery query{.after_seq = seq, .up_to_seq = seq + margin};
+    VXS_TRY(walk_chain(repository, head, query, [&](const CommitHead& commit, const std::string&) {
+      // Other commits need not carry the pending events.
+      if (!commit.is_after_seq) found = commit;
+      return !found;
+    }));
+    if (found) return find_watch_log(repository, *found);
+  }
+  return find_newest_watch_log(repository, head);
+}
+
+// The limits of a bounded search, in watches. Reading a thousand takes a few milliseconds.
+constexpr std::int64_t kWatchesAtEnd = 2000;
+constexpr std::int64_t kWatchesInTotal = 4000;
+constexpr std::int64_t kWatchesPerEntry = 8;
+/// The number of records after an entry that count as its surroundings.
+constexpr Seq kSurroundingRecords = 256;
+
 }  // namespace
 
 Result<std::optional<std::vector<WatchEvent>>> read_watches_at(const Repository& repository,
@@ -143,6 +171,82 @@ Result<bool> walk_watches(const Repository& repository, const ObjectId& newest,
     log = VXS_TRY(find_previous_watch_log(repository, *log));
   }
   return is_recorded;
+}
+
+WatchChanges::WatchChanges(const Repository& repository, const ObjectId& head, LogFilter range,
+                           Predicate accepts, bool is_bounded)
+    : repository_(repository),
+      head_(head),
+      range_(std::move(range)),
+      accepts_(std::move(accepts)),
+      is_bounded_(is_bounded),
+      unread_seq_(range_.up_to_seq.value_or(~Seq{0})) {}
+
+Result<std::optional<WatchChange>> WatchChanges::take_after(Seq position) {
+  spent_ -= kWatchesPerEntry;
+  while (unread_seq_ >= position && unread_seq_ > range_.after_seq &&
+         (found_.empty() || found_.begin()->first <= unread_seq_)) {
+    VXS_TRY(read_more(position));
+  }
+  if (found_.empty()) return std::nullopt;
+  const auto newest = found_.begin();
+  if (newest->first > position) return std::move(found_.extract(newest).mapped());
+  if (newest->first == position && newest->second.kind == WatchEvent::Kind::kRelease)
+    found_.erase(newest);
+  return std::nullopt;
+}
+
+Result<void> WatchChanges::read_more(Seq position) {
+  if (is_bounded_ && spent_ > kWatchesAtEnd) {
+    const bool gives_up = position == 0 || spent_ > kWatchesInTotal;
+    if (gives_up || unread_seq_ - position > kSurroundingRecords) {
+      skipped_seq_ = std::max(skipped_seq_, unread_seq_);
+      unread_seq_ = gives_up ? std::max<Seq>(position, 1) - 1 : position + kSurroundingRecords;
+      log_.reset();
+      return {};
+    }
+  }
+  Seq end_seq = unread_seq_;
+  if (!log_ && range_.until_us) {
+    const Seq last_seq = VXS_TRY(last_seq_within(repository_, head_, range_));
+    end_seq = std::min(end_seq, last_seq);
+  }
+  auto log = VXS_TRY(log_ ? find_previous_watch_log(repository_, *log_)
+                          : find_watch_log_after(repository_, head_, end_seq));
+  // Only the head can have events that are later than its commit.
+  if (!log || (range_.since_us && log->commit.id != head_ &&
+               log->commit.latest_time < *range_.since_us / kSecondUs)) {
+    unread_seq_ = 0;
+    return {};
+  }
+  if (log->header.start < unread_seq_) {
+    const auto periods = VXS_TRY(replay_watch_log(repository_, *log));
+    for (const WatchPeriod& period : periods) add(period);
+    spent_ += std::ssize(periods);
+    unread_seq_ = log->header.start;
+  }
+  log_ = std::make_shared<const StoredWatchLog>(*std::move(log));
+  return {};
+}
+
+void WatchChanges::add(const WatchPeriod& period) {
+  using enum WatchEvent::Kind;
+  const WatchEvent& watch = period.start;
+  if ((watch.kind == kOmit || watch.kind == kLost) && watch.seq <= unread_seq_ &&
+      (!period.end || period.end->seq > range_.after_seq)) {
+    omissions_.try_emplace(watch.guest, watch);
+  }
+  if (!watch.is_watch()) return;
+  const auto add_change = [&](const WatchChange& change) {
+    if (change.seq <= unread_seq_ && range_.includes(change.seq, change.time_us) &&
+        accepts_(watch, change))
+      found_.try_emplace(change.seq, change).first->second.watches.push_back(watch);
+  };
+  // Each log repeats the registrations that are still in effect.
+  if (watch.kind == kWatch && !found_.contains(watch.seq)) add_change({watch.seq, watch.time_us});
+  if (const auto& end = period.end;
+      end && (end->cause == kUnwatch || end->cause == kClose || end->cause == kRelease))
+    add_change({end->seq, end->time_us, end->cause});
 }
 
 }  // namespace vxs::store::reader

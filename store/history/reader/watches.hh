@@ -76,7 +76,7 @@ class WatchChanges {
 
   /// The newest record that a bounded search has skipped, or 0.
   [[nodiscard]] Seq skipped_seq() const noexcept { return skipped_seq_; }
-  /// The first kOmit event of each guest, or kLost event, that affects the searched records.
+  /// One kOmit event for each guest, and one kLost event, if they affect the searched records.
   [[nodiscard]] const std::map<DomId, WatchEvent>& omissions() const noexcept { return omissions_; }
 
  private:

@@ -67,6 +67,8 @@ void add_option(CLI::App& app, const Option& option) {
       },
       option.target);
   added->required(option.is_required);
+  // A repeatable option takes one value each time, so that operands may follow it.
+  if (!added->get_positional()) added->allow_extra_args(false);
   if (!option.value_name.empty()) added->type_name(option.value_name);
   if (!option.choices.empty()) added->check(CLI::IsMember(option.choices));
   if (option.max_values) added->expected(0, *option.max_values);

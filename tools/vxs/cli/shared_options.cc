@@ -9,24 +9,29 @@ void add_at_option(Command& command, std::string& revision) {
   command.add("--at", &revision, "Answer as of this revision, ignoring later changes").takes("REV");
 }
 
-void add_by_option(Command& command, std::string& author) {
-  command.add("--by,--author", &author, "Select by author (alias: --author)").takes("AUTHOR");
+void add_by_option(Command& command, std::vector<std::string>& authors) {
+  command.add("--by,--author", &authors, "Select by author (repeatable; alias: --author)")
+      .takes("AUTHOR");
 }
 
 void add_selection_options(Command& command, SelectionOptions& selection) {
   command.add("FILTER", &selection.operands,
-              "Select a VM, optionally followed by a device (vif0, xvda); a PATH or glob; a range "
+              "Select VMs, each optionally followed by a device (vif0, xvda) or relative path; a "
+              "PATH or glob; a range "
               "(A..B); or the last REV. A bare number is a domid; write ..83 for a revision. A "
               "PATH includes its descendants, but a glob does not: * matches within one component "
               "and ** any number of components");
   command.add("--since", &selection.since, "Select changes after this revision").takes("REV");
   command.add("--until", &selection.until, "Select changes up to this revision").takes("REV");
   add_by_option(command, selection.by);
-  command.add("--vm", &selection.vm, "Select this VM, even if its name is also a revision")
+  command
+      .add("--vm", &selection.vm,
+           "Select this VM, even if its name is also a revision (repeatable)")
       .takes("VM");
   command
       .add("--op", &selection.op,
-           "Select one operation (create, write, rm, perms), domain event (introduced, shutdown, "
+           "Select one operation (create, write, rm, perms, watch, unwatch), domain event "
+           "(introduced, shutdown, "
            "resumed, uuid-changed, released, refused) or internal commit type (snapshot, gap, "
            "split)")
       .takes("OP");

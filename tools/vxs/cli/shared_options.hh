@@ -14,7 +14,7 @@ namespace vxs::tools {
 /// Adds --at REV.
 void add_at_option(Command& command, std::string& revision);
 /// Adds --by AUTHOR (selection/author_filter.hh).
-void add_by_option(Command& command, std::string& author);
+void add_by_option(Command& command, std::vector<std::string>& authors);
 /// Adds the FILTER operands and all options of `selection`.
 void add_selection_options(Command& command, SelectionOptions& selection);
 /// Removes the operands of the form -COUNT, which stands for --limit, and returns the last COUNT.

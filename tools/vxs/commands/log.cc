@@ -9,22 +9,28 @@ namespace {
 
 struct LogOptions {
   SelectionOptions selection;
-  bool failed = false, overwrites = false, transactions = false;
+  bool failed = false, overwrites = false, transactions = false, races = false, changes = false;
   LogStyle style;
 };
 
 LogQuery make_log_query(const Selection& selection, const LogOptions& options) {
-  LogQuery query = selection.query(options.failed         ? "failed transactions"
-                                   : options.overwrites   ? "overwrites"
-                                   : options.transactions ? "transactions"
-                                                          : "changes");
+  LogQuery query = options.failed         ? selection.query("failed transactions")
+                   : options.overwrites   ? selection.query("overwrites")
+                   : options.transactions ? selection.query("transactions")
+                   : options.changes
+                       ? selection.query("changes")
+                       : selection.full_query(options.races ? "races" : "changes", options.races);
+  query.only_races = options.races;
+  query.patches_failed = options.failed || options.transactions || options.style.graph;
   if (options.overwrites && !options.selection.by.empty())
     query.no_matches += "; --by selects only the client that overwrote";
   query.filter.only_transactions = options.transactions;
   query.filter.only_overwrites = options.overwrites;
   if (options.failed) {
     query.filter.source = reader::LogSource::kFailed;
-  } else if (!options.overwrites && (options.transactions || options.style.graph)) {
+  } else if (options.overwrites || options.changes || options.races) {
+    query.filter.source = reader::LogSource::kApplied;
+  } else if (options.transactions || options.style.graph) {
     query.filter.source = reader::LogSource::kAll;
   }
   return query;
@@ -39,6 +45,7 @@ int run(Context& context, const LogOptions& raw_options) {
   LogOptions options = raw_options;
   if (const auto count = take_count_operand(options.selection.operands))
     options.style.limit = *count;
+  options.selection.with_reads = options.transactions;
   const auto selection = Selection::create(*repository, options.selection);
   if (!selection) return report(context, selection.error());
   return print_log(context, *repository, make_log_query(*selection, options), options.style);
@@ -50,6 +57,8 @@ Command log_command() {
   Command command(
       "log",
       "List changes and transactions, newest first\n\n"
+      "With a PATH, VM or --by, also lists failed transactions and watches, including those on an "
+      "ancestor of PATH. 'vxs log /' lists everything.\n\n"
       "A terminal gets a compact format. In a pipe or file, the columns are the sequence number, "
       "full time, commit ID and subject.\n\n"
       "A guest's write that changes nothing is recorded only in a transaction or below device/, "
@@ -58,12 +67,18 @@ Command log_command() {
   LogStyle& style = options.style;
   add_selection_options(command, options.selection);
   command.add("--transactions", &options.transactions,
-              "Select transactions, including failed ones");
+              "Select transactions, including failed ones; a PATH also matches their reads");
   command.add("--failed", &options.failed,
               "Select transactions that did not commit; a FILTER also matches their reads");
   command
       .add("--overwrites", &options.overwrites,
            "Select transactions that overwrote another client's concurrent change")
+      .excludes("--failed");
+  command
+      .add("--races", &options.races,
+           "Select overwrites, suspected races, recreated nodes, late watches and early denials")
+      .excludes("--failed");
+  command.add("--changes", &options.changes, "Omit failed transactions and watches")
       .excludes("--failed");
   command.add("--graph", &style.graph, "Draw transactions as branches, including failed ones");
   command.add("-p,--patch", &style.patch, "Show the changed values and permissions");
@@ -79,6 +94,7 @@ Command log_command() {
                       "vxs log web1 vif0 --since '1 hour ago'",
                       "vxs log --graph web1",
                       "vxs log --failed --by xl",
+                      "vxs log --races",
                       "vxs log -p 80..HEAD /tool",
                       "vxs log -i --grep 'bridge|hotplug'",
                       "vxs log -f 'web1:device/*/*/state'"};

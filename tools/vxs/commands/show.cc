@@ -9,6 +9,7 @@
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commits/commit_details.hh"
+#include "tools/vxs/commits/watch_entry.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/missing.hh"
 
@@ -88,7 +89,12 @@ Result<void> note_missing_started_by(Context& context, const reader::Repository&
 
 Result<void> show_commit(Context& context, const ShowOptions& options) {
   const auto repository = VXS_TRY(open_history(context));
-  const auto target = VXS_TRY(find_commit(repository, options.revision));
+  const auto found = find_commit(repository, options.revision);
+  if (!found && found.error().kind == Error::Kind::kNotFound) {
+    const auto revision = reader::parse_simple_revision(options.revision);
+    if (revision && VXS_TRY(print_watch_details(context, repository, revision->seq))) return {};
+  }
+  const ShowTarget target = VXS_TRY(found);
   auto commit = VXS_TRY(read_shown_entry(repository, target));
   VXS_TRY(add_started_by(repository, commit));
   VXS_TRY(print_commit_details(context, repository, commit));

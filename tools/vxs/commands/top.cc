@@ -96,9 +96,9 @@ Result<void> print_top_view(Context& context, const TopOptions& options) {
     print_overview_requests(context, options);
   VXS_TRY(selection);
   if (view == "conflicts") {
-    LogQuery query = selection->query("conflicts or overwrites");
+    LogQuery query = selection->query("conflicts, overwrites or suspected races");
     if (!options.selection.by.empty())
-      query.no_matches += "; --by selects only the client whose transaction failed or overwrote";
+      query.no_matches += "; --by selects only the client that failed or overwrote";
     return print_contention(context, *repository, query, options.rows());
   }
   if (view == "time")

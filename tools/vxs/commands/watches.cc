@@ -31,7 +31,8 @@ namespace {
 constexpr const char* kEndedWatchesHint = "use --all to include those that have ended";
 
 struct WatchesOptions {
-  std::string path, author, revision;
+  std::string path, revision;
+  std::vector<std::string> author;
   bool all = false;
 };
 

@@ -18,6 +18,7 @@
 #include "tools/vxs/commits/entry_json.hh"
 #include "tools/vxs/commits/entry_summary.hh"
 #include "tools/vxs/commits/matching_watches.hh"
+#include "tools/vxs/commits/race_format.hh"
 #include "tools/vxs/commits/refusal_format.hh"
 #include "tools/vxs/commits/transaction.hh"
 #include "tools/vxs/output/display.hh"
@@ -55,6 +56,11 @@ class DetailsText {
     const auto explanation = VXS_TRY(explain_refusal(commit_, labels_));
     if (!explanation.empty()) out_.write("\n");
     for (const std::string& line : explanation) write_hanging(out_, {Colour::kNone, line}, 0);
+    const auto race = VXS_TRY(reader::RaceFinder(labels_.repository()).find(commit_));
+    if (race) {
+      paragraph(describe_race(*race, labels_));
+      write_other_change({.path = race->path, .record = race->other});
+    }
     if (commit_.message.transaction) {
       VXS_TRY(write_course());
       VXS_TRY(write_collisions());
@@ -104,7 +110,7 @@ class DetailsText {
       write_trailers();
     }
     out_.write("\n");
-    item({Colour::kBold, std::string(change_subject(commit_))});
+    item({Colour::kBold, display_subject(commit_, labels_)});
   }
 
   void write_enclosing_range() {
@@ -343,7 +349,9 @@ Result<Json> commit_details_json(const reader::HistoryCommit& commit,
                         {"time", commit_time_json(attempt)},
                         {"conflicts_with", std::move(cause)}});
   }
-  Json json = VXS_TRY(entry_json(commit, labels, /*with_changes=*/true));
+  const auto race = VXS_TRY(reader::RaceFinder(labels.repository()).find(commit));
+  reader::RetryOutcomes retries(labels.repository());
+  Json json = VXS_TRY(entry_json(commit, labels, /*with_changes=*/true, race, retries));
   json["details"] = {{"steps", std::move(steps)},
                      {"unlisted_step_count", list.unlisted_count},
                      {"attempts", std::move(attempts)},

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <map>
 #include <string>
 #include <tuple>
@@ -10,6 +11,7 @@
 #include <vector>
 
 #include "store/base/plural.hh"
+#include "store/history/reader/races.hh"
 #include "tools/vxs/commits/coverage.hh"
 #include "tools/vxs/commits/entry_summary.hh"
 #include "tools/vxs/commits/transaction.hh"
@@ -18,10 +20,21 @@
 namespace vxs::tools {
 namespace {
 
+/// Without a start or a filter on nodes, only this many records are searched for suspicions.
+constexpr Seq kSuspicionRecords = 20'000;
+
+struct CollisionKind {
+  std::size_t column = 0;
+  std::string_view name, verb;
+};
+constexpr CollisionKind kConflictKind{0, "conflict", "lost to"};
+constexpr CollisionKind kOverwriteKind{1, "overwrite", "overwrote"};
+constexpr CollisionKind kSuspicionKind{2, "suspicion", "wrote just after"};
+
 /// The collisions of one kind between two authors. Process IDs are ignored, because each run of a
 /// command or script has a new one.
 struct CollidingPair {
-  bool is_overwrite = false;
+  CollisionKind kind;
   std::string author, other_author;
   std::uint64_t count = 0;
   Seq last_seq = 0;
@@ -29,7 +42,7 @@ struct CollidingPair {
 
 struct ContendedPath {
   std::string path, label;
-  std::uint64_t conflicts = 0, overwrites = 0;
+  std::array<std::uint64_t, 3> counts{};  ///< by CollisionKind::column
   Seq last_seq = 0;
   std::int64_t start_us = 0, end_us = 0;
   std::vector<CollidingPair> pairs;
@@ -50,6 +63,37 @@ class ContentionCounter {
     return status;
   }
 
+  /// Returns a note if it searched only a part of the range, and otherwise "".
+  Result<std::string> count_suspicions() {
+    const reader::Repository& repository = labels_.repository();
+    reader::LogFilter range = query_.filter;
+    std::string note;
+    // A copy, such as a report, has sparse sequence numbers, and is read completely in any case.
+    if (!query_.has_start && !query_.may_contain && repository.trusts_index()) {
+      const auto head = VXS_TRY(repository.main_head());
+      const Seq last = VXS_TRY(reader::last_seq_within(repository, head, range));
+      if (last > kSuspicionRecords) {
+        range.after_seq = last - kSuspicionRecords;
+        note = fmt::format(
+            "suspected races up to #{} were not counted; use --since, a VM or a path to include "
+            "them",
+            range.after_seq);
+      }
+    }
+    const auto accepts = [&](const store::CommitKey& key) {
+      return !query_.may_contain || query_.may_contain(key);
+    };
+    const auto visit = [&](const reader::HistoryCommit& commit,
+                           const reader::Race& race) -> Result<void> {
+      if (query_.matches && !VXS_TRY(query_.matches(commit))) return {};
+      add(commit, {.path = race.path, .author = commit_author(race.other, labels_)},
+          kSuspicionKind);
+      return {};
+    };
+    VXS_TRY(reader::RaceFinder(repository).walk_suspicions(range, accepts, visit));
+    return note;
+  }
+
   /// Returns the paths and their pairs, the most frequent first.
   std::vector<ContendedPath> take_ranking() {
     std::vector<ContendedPath> rows;
@@ -58,7 +102,7 @@ class ContentionCounter {
       rows.push_back(std::move(row));
     }
     std::ranges::stable_sort(rows, std::greater<>(), [](const ContendedPath& row) {
-      return row.conflicts + row.overwrites;
+      return row.counts[0] + row.counts[1] + row.counts[2];
     });
     return rows;
   }
@@ -67,13 +111,14 @@ class ContentionCounter {
   Result<void> add_transaction(const reader::HistoryCommit& commit) {
     if (query_.matches && !VXS_TRY(query_.matches(commit))) return {};
     const auto cause = VXS_TRY(find_cause(commit, labels_));
-    if (cause) add(commit, *cause, /*is_overwrite=*/false);
+    if (cause) add(commit, *cause, kConflictKind);
     const auto overwritten = VXS_TRY(find_overwritten(commit, labels_));
-    for (const Collision& collision : overwritten) add(commit, collision, /*is_overwrite=*/true);
+    for (const Collision& collision : overwritten) add(commit, collision, kOverwriteKind);
     return {};
   }
 
-  void add(const reader::HistoryCommit& commit, const Collision& collision, bool is_overwrite) {
+  void add(const reader::HistoryCommit& commit, const Collision& collision,
+           const CollisionKind& kind) {
     std::string label = labels_.path(commit, collision.path);
     if (collision.is_duplicate_name) label += " (same name for two domains)";
     ContendedPath& row = paths_[{collision.path, label}];
@@ -82,17 +127,17 @@ class ContentionCounter {
       row.label = label;
       row.start_us = commit.time_us;
     }
-    ++(is_overwrite ? row.overwrites : row.conflicts);
+    ++row.counts.at(kind.column);
     row.last_seq = std::max(row.last_seq, commit.seq());
     row.start_us = std::min(row.start_us, commit.time_us);
     row.end_us = std::max(row.end_us, commit.time_us);
     const std::string author = commit_author(commit, labels_);
     const auto pair = std::ranges::find_if(row.pairs, [&](const CollidingPair& known) {
-      return std::tie(known.is_overwrite, known.author, known.other_author) ==
-             std::tie(is_overwrite, author, collision.author);
+      return std::tie(known.kind.column, known.author, known.other_author) ==
+             std::tie(kind.column, author, collision.author);
     });
     if (pair == row.pairs.end()) {
-      row.pairs.push_back({is_overwrite, author, collision.author, 1, commit.seq()});
+      row.pairs.push_back({kind, author, collision.author, 1, commit.seq()});
     } else {
       ++pair->count;
     }
@@ -107,15 +152,16 @@ class ContentionCounter {
 Json contention_json(const ContendedPath& row) {
   Json collisions = Json::array();
   for (const CollidingPair& pair : row.pairs) {
-    collisions.push_back({{"kind", pair.is_overwrite ? "overwrite" : "conflict"},
+    collisions.push_back({{"kind", pair.kind.name},
                           {"author", pair.author},
                           {"other_author", or_null(pair.other_author)},
                           {"count", pair.count},
                           {"last_seq", pair.last_seq}});
   }
   return {{"path", row.path},
-          {"conflict_count", row.conflicts},
-          {"overwrite_count", row.overwrites},
+          {"conflict_count", row.counts[kConflictKind.column]},
+          {"overwrite_count", row.counts[kOverwriteKind.column]},
+          {"suspicion_count", row.counts[kSuspicionKind.column]},
           {"last_seq", row.last_seq},
           {"start_time", reader::format_utc_time(row.start_us)},
           {"end_time", reader::format_utc_time(row.end_us)},
@@ -124,8 +170,8 @@ Json contention_json(const ContendedPath& row) {
 
 void write_contention(Output& out, const ContendedPath& row) {
   constexpr std::size_t kMaxPairs = 5;
-  constexpr std::size_t kPathColumn = 23;
-  out.write(fmt::format("{:>9}  {:>10}  ", row.conflicts, row.overwrites));
+  constexpr std::size_t kPathColumn = 34;
+  out.write(fmt::format("{:>9}  {:>10}  {:>9}  ", row.counts[0], row.counts[1], row.counts[2]));
   write_hanging(out, {Colour::kCyan, row.label}, kPathColumn);
   const auto write_detail = [&](std::string text) {
     out.write(std::string(kPathColumn + 2, ' '));
@@ -133,10 +179,10 @@ void write_contention(Output& out, const ContendedPath& row) {
   };
   for (std::size_t i = 0; i < std::min(row.pairs.size(), kMaxPairs); ++i) {
     const CollidingPair& pair = row.pairs[i];
-    write_detail(fmt::format(
-        "{} {} {} {}in #{}", pair.author, pair.is_overwrite ? "overwrote" : "lost to",
-        pair.other_author.empty() ? "an unknown client" : pair.other_author,
-        pair.count == 1 ? "" : fmt::format("{} times, last ", pair.count), pair.last_seq));
+    write_detail(fmt::format("{} {} {} {}in #{}", pair.author, pair.kind.verb,
+                             pair.other_author.empty() ? "an unknown client" : pair.other_author,
+                             pair.count == 1 ? "" : fmt::format("{} times, last ", pair.count),
+                             pair.last_seq));
   }
   if (row.pairs.size() > kMaxPairs) {
     write_detail("… and " + plural(row.pairs.size() - kMaxPairs, "more pair"));
@@ -155,12 +201,14 @@ Result<void> print_contention(Context& context, const reader::Repository& reposi
   filter.only_overwrites = true;
   VXS_TRY(counter.count(filter));
   filter.source = reader::LogSource::kAll;
+  const std::string note = VXS_TRY(counter.count_suspicions());
 
   std::vector<ContendedPath> rows = counter.take_ranking();
-  if (rows.empty()) return no_entries(repository, filter, query.no_matches);
+  if (rows.empty())
+    return no_entries(repository, filter, query.no_matches + (note.empty() ? "" : "; " + note));
   if (limit != 0 && rows.size() > limit) rows.resize(limit);
   if (!context.json()) {
-    write_line(context.out, {Colour::kBold, "CONFLICTS  OVERWRITES  PATH AND CLIENTS"});
+    write_line(context.out, {Colour::kBold, "CONFLICTS  OVERWRITES  SUSPECTED  PATH AND CLIENTS"});
   }
   for (const ContendedPath& row : rows) {
     if (context.json()) {
@@ -169,6 +217,7 @@ Result<void> print_contention(Context& context, const reader::Repository& reposi
       write_contention(context.out, row);
     }
   }
+  if (!note.empty()) note_search(context, note);
   return note_coverage(context, repository, filter);
 }
 

@@ -1,4 +1,4 @@
-// `vxs top conflicts`: ranks the paths on which transactions collided with other changes.
+// `vxs top conflicts`: ranks the paths on which clients collided.
 #pragma once
 
 #include <cstdint>
@@ -9,8 +9,8 @@
 namespace vxs::tools {
 
 /// Counts the conflicts and overwrites of the transactions that `query` selects, whether or not
-/// they failed. Prints at most `limit` paths (0: all), each with the clients that collided on it.
-/// Errors: kNotFound (no collisions), kIo.
+/// they failed, and the suspected races. Prints at most `limit` paths (0: all), each with the
+/// clients that collided on it. Errors: kNotFound (no collisions), kIo.
 [[nodiscard]] Result<void> print_contention(Context& context, const reader::Repository& repository,
                                             const LogQuery& query, std::uint64_t limit);
 

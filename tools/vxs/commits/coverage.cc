@@ -59,6 +59,12 @@ Result<QueryLimits> find_query_limits(const reader::Repository& repository,
 
 }  // namespace
 
+void note_search(Context& context, const std::string& message) {
+  if (context.json()) return context.out.write(json_line("search_note", {{"message", message}}));
+  context.out.flush();
+  if (context.out.is_open()) print_error("note: " + message);
+}
+
 void note_omitted(Context& context, const reader::OmittedAttempts& omitted) {
   if (!context.json()) {
     context.out.flush();

@@ -2,12 +2,15 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "protocol/escape.hh"
 #include "store/base/result.hh"
 #include "store/base/text.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
+#include "store/xen/place.hh"
 #include "tools/vxs/commits/entry_summary.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
@@ -44,6 +47,28 @@ std::string_view change_subject(const reader::HistoryCommit& commit) {
   return has_prefix ? parts->second : std::string_view(commit.subject);
 }
 
+std::string display_subject(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
+  const std::string_view stored = change_subject(commit);
+  const auto& requests = commit.message.requests;
+  const bool lacks_requests = commit.is_failed_transaction() && requests.empty();
+  // Version 0.3.0 named a stray write after the domain or device whose directory it recreated.
+  const bool is_stray_write =
+      !commit.record_range() &&
+      std::ranges::count(requests, false, &store::RequestTrailer::implicit) == 1 &&
+      std::ranges::any_of(requests,
+                          [](const store::RequestTrailer& request) {
+                            if (!request.implicit) return false;
+                            const xen::Place place = xen::parse(request.path);
+                            return (place.area == xen::Area::kDomain && place.subpath.empty()) ||
+                                   (place.is_in_device_end() && place.key.empty());
+                          }) &&
+      stored.find('/') == std::string_view::npos;
+  if (!lacks_requests && !is_stray_write) return std::string(stored);
+  const EntrySummary summary = summarise_entry(commit, labels);
+  const std::size_t prefix_size = commit.is_failed_transaction() ? stored.find(": ") + 2 : 0;
+  return fmt::format("{}{}: {}", stored.substr(0, prefix_size), summary.author, summary.with_vm());
+}
+
 std::string format_process(const reader::CommitConnection& connection,
                            std::string_view started_by) {
   const std::string_view caller = store::tool_caller(connection.command, started_by);
@@ -78,7 +103,7 @@ void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmL
     out.write(summary.is_error ? Colour::kRed : Colour::kNone, summary.description);
     return;
   }
-  const std::string_view subject = change_subject(commit);
+  const std::string subject = display_subject(commit, labels);
   const std::size_t space = std::min(subject.find(' '), subject.size());
   out.write(Colour::kCyan, subject.substr(0, space));
   out.write(subject.substr(space));

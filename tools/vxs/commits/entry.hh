@@ -30,6 +30,9 @@ namespace vxs::tools {
 [[nodiscard]] std::string short_commit_id(const reader::HistoryCommit& commit);
 /// Returns the subject, without the prefix "merge transaction 7: " of a merge.
 [[nodiscard]] std::string_view change_subject(const reader::HistoryCommit& commit);
+/// Like change_subject(), but replaces a stored subject that does not name the write.
+[[nodiscard]] std::string display_subject(const reader::HistoryCommit& commit,
+                                          reader::VmLabels& labels);
 
 /// Returns the commit's local time, or "-" if it was ingested from a dump and so has none.
 [[nodiscard]] std::string format_commit_time(const reader::HistoryCommit& commit);

@@ -5,6 +5,7 @@
 #include "store/base/numbers.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/commits/entry_summary.hh"
+#include "tools/vxs/commits/race_format.hh"
 #include "tools/vxs/commits/refusal_format.hh"
 #include "tools/vxs/commits/transaction.hh"
 #include "tools/vxs/output/json.hh"
@@ -57,7 +58,9 @@ Result<void> add_changed_nodes(Json& json, const reader::Repository& repository,
 }  // namespace
 
 Result<Json> entry_json(const reader::HistoryCommit& commit, reader::VmLabels& labels,
-                        bool with_changes) {
+                        bool with_changes, const std::optional<reader::Race>& race,
+                        reader::RetryOutcomes& retries) {
+  const auto has_succeeded = VXS_TRY(retries.has_succeeded(commit));
   const reader::CommitRequests requests = reader::parse_requests(commit);
   const reader::CommitConnection connection = reader::connection_of(commit);
   Json transaction = VXS_TRY(transaction_json(commit, labels));
@@ -79,6 +82,8 @@ Result<Json> entry_json(const reader::HistoryCommit& commit, reader::VmLabels& l
             {"transaction", std::move(transaction)},
             {"conflicts_with", std::move(conflict)},
             {"refusal", refusal ? refusal_json(*refusal) : Json()},
+            {"races", races_json(race, labels)},
+            {"has_succeeded", or_null(has_succeeded)},
             {"subject", commit.subject},
             {"process", process_json(connection.peer)},
             {"started_by", process_json(commit.started_by())},

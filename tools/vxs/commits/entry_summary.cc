@@ -7,6 +7,7 @@
 #include "store/base/text.hh"
 #include "store/history/format/change_description.hh"
 #include "store/history/format/subject.hh"
+#include "store/history/format/transaction_steps.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/requests.hh"
 #include "store/xen/device.hh"
@@ -144,6 +145,22 @@ void list_keys(const reader::HistoryCommit& commit, const store::MessageParts& p
   }
 }
 
+/// Describes a transaction that lists no changes. Once the daemon has detected a conflict, it
+/// records further requests only as steps.
+std::string describe_steps(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
+  std::vector<store::StepTrailer> steps = store::expand_steps(commit.message).steps;
+  std::erase_if(steps, [](const store::StepTrailer& step) {
+    using enum store::Op;
+    return !step.error.empty() || step.op() == kRead || step.op() == kDirectory ||
+           step.op() == kGetPerms;
+  });
+  if (steps.empty() || !commit.message.conflict) return "no changes";
+  const store::StepTrailer& first = steps.front();
+  std::string text = std::string(first.verb) + ' ' + labels.path(commit, first.path);
+  if (!first.value.empty()) text.append(" ").append(first.value);
+  return steps.size() == 1 ? text : text + " and " + plural(steps.size() - 1, "more request");
+}
+
 }  // namespace
 
 std::string EntrySummary::with_vm() const {
@@ -212,7 +229,9 @@ EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabe
   const reader::CommitView view(commit, &labels.repository());
   const store::MessageParts& parts = view.parts();
   if (parts.changes.empty() && commit.message.transaction) {
-    return {.author = commit_author(commit, labels), .vm = "", .description = "no changes"};
+    return {.author = commit_author(commit, labels),
+            .vm = "",
+            .description = describe_steps(commit, labels)};
   }
   if (parts.by_daemon || parts.changes.empty()) {
     return {.author = parts.by_daemon ? "daemon" : "",

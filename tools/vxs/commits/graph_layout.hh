@@ -28,7 +28,7 @@ namespace vxs::tools {
 struct GraphNode {
   enum class Kind : std::uint8_t {
     kChange,     ///< A single request, or a transaction that overlapped no other change.
-    kEvent,      ///< A commit on `main` that changes no node.
+    kEvent,      ///< A watch, or a commit on `main` that changes no node.
     kMerge,      ///< A transaction that overlapped other changes and committed.
     kFailed,     ///< A transaction that was not applied.
     kUnchanged,  ///< A retry that succeeded without changes.

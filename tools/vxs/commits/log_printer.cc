@@ -1,7 +1,11 @@
 #include "tools/vxs/commits/log_printer.hh"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <memory>
+#include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -33,10 +37,21 @@ class LogPrinter {
   Result<void> list() {
     const auto head = VXS_TRY(repository_.main_head());
     reader::LogFilter filter = query_.filter;
-    const auto count = VXS_TRY(walk(head, filter, style_.limit));
+    VXS_TRY(start_at(head));
+    auto watches = open_watches(head, filter, /*is_bounded=*/true);
+    const auto count =
+        VXS_TRY(walk(head, filter, style_.limit, watches.get(), !query_.only_watches));
     VXS_TRY(print_pending());
     text_.finish();
-    if (count == 0) return no_entries(repository_, filter, query_.no_matches);
+    std::vector<std::string> notes;
+    if (query_.notes) notes = VXS_TRY(query_.notes(filter, count == 0));
+    if (watches) add_watch_notes(*watches, notes);
+    if (count == 0) {
+      std::string message = query_.no_matches;
+      for (const std::string& note : notes) message += "; " + note;
+      return no_entries(repository_, filter, message);
+    }
+    for (const std::string& note : notes) note_search(context_, note);
     return note_coverage(context_, repository_, filter);
   }
 
@@ -68,6 +83,20 @@ class LogPrinter {
     Seq seq = 0;
     store::ObjectId id;
     std::unique_ptr<reader::HistoryCommit> record;  ///< of a squashed or aggregate commit
+    std::unique_ptr<WatchEntry> watch{};            ///< replaces the commit
+  };
+
+  /// The caches that are valid until the history grows.
+  struct Lookups {
+    Lookups(reader::HistoryCommit newest, reader::VmLabels& labels)
+        : head(std::move(newest)),
+          formatter(head, labels),
+          races(labels.repository()),
+          retries(labels.repository()) {}
+    reader::HistoryCommit head;
+    WatchFormatter formatter;
+    reader::RaceFinder races;
+    reader::RetryOutcomes retries;
   };
 
   /// The position of --follow on one branch.
@@ -76,35 +105,118 @@ class LogPrinter {
     store::ObjectId head;
   };
 
+  Result<void> start_at(const store::ObjectId& head) {
+    auto commit = VXS_TRY(reader::read_commit(repository_, head));
+    lookups_ = std::make_unique<Lookups>(std::move(commit), labels_);
+    return {};
+  }
+
+  /// Returns null if the query selects no watches.
+  [[nodiscard]] std::unique_ptr<reader::WatchChanges> open_watches(const store::ObjectId& head,
+                                                                   const reader::LogFilter& range,
+                                                                   bool is_bounded) const {
+    if (!query_.matches_watch) return nullptr;
+    return std::make_unique<reader::WatchChanges>(
+        repository_, head, range, query_.matches_watch,
+        is_bounded && !query_.only_watches && !query_.only_races);
+  }
+
+  void add_watch_notes(const reader::WatchChanges& watches, std::vector<std::string>& notes) {
+    if (const Seq seq = watches.skipped_seq(); seq != 0) {
+      notes.push_back(fmt::format(
+          "some watches up to #{0} were not searched; add '..{0}' or '--op watch'", seq));
+    }
+    for (const auto& [guest, event] : watches.omissions())
+      notes.push_back(lookups_->formatter.omission(event));
+  }
+
+  [[nodiscard]] bool is_queued() const { return style_.reverse || style_.follow; }
+
+  Result<bool> is_selected(const reader::HistoryCommit& commit) {
+    if (query_.matches && !VXS_TRY(query_.matches(commit))) return false;
+    if (!query_.only_races || !commit.message.details.overwrites.empty()) return true;
+    return VXS_TRY(lookups_->races.find(commit)).has_value();
+  }
+
+  Result<void> add(const reader::HistoryCommit& commit) {
+    if (!is_queued()) return print(commit);
+    pending_.push_back(
+        {commit.message.newest_seq(), commit.id,
+         commit.enclosing_range ? std::make_unique<reader::HistoryCommit>(commit) : nullptr});
+    return {};
+  }
+
+  void add(const WatchEntry& entry) {
+    followed_watch_seq_ = std::max(followed_watch_seq_, entry.change.seq);
+    if (!is_queued()) return print(entry);
+    pending_.push_back({entry.change.seq, {}, nullptr, std::make_unique<WatchEntry>(entry)});
+  }
+
   /// Prints the newest `limit` matches (0: all), or queues them if the oldest must come first.
-  /// Returns their number, and narrows `filter` to the range that was searched.
+  /// Returns their number, and narrows `filter` to the range that was searched. `watches` may be
+  /// null.
   Result<std::uint64_t> walk(const store::ObjectId& head, reader::LogFilter& filter,
-                             std::uint64_t limit) {
+                             std::uint64_t limit, reader::WatchChanges* watches,
+                             bool with_commits) {
     std::uint64_t count = 0;
-    Seq searched_after = filter.after_seq;
-    const auto visit = [&](const reader::HistoryCommit& commit) -> Result<void> {
-      if (query_.matches && !VXS_TRY(query_.matches(commit))) return {};
-      ++count;
-      if (!style_.reverse && !style_.follow) return print(commit);
-      pending_.push_back(
-          {commit.message.newest_seq(), commit.id,
-           commit.enclosing_range ? std::make_unique<reader::HistoryCommit>(commit) : nullptr});
+    Seq last_seq = filter.after_seq;
+    const auto wants_more = [&] { return context_.out.is_open() && (limit == 0 || count < limit); };
+    const auto add_watches_after = [&](Seq position) -> Result<void> {
+      while (watches != nullptr && wants_more()) {
+        const auto change = VXS_TRY(watches->take_after(position));
+        if (!change) break;
+        if (query_.only_races &&
+            !(change->is_start() && VXS_TRY(lookups_->races.find(change->watches.front()))))
+          continue;
+        add(VXS_TRY(WatchEntry::create(*change, lookups_->formatter, lookups_->races)));
+        ++count;
+        last_seq = change->seq;
+      }
       return {};
     };
+    const auto visit = [&](const reader::HistoryCommit& commit) -> Result<void> {
+      if (!VXS_TRY(is_selected(commit))) return {};
+      const auto& range = commit.enclosing_range;
+      const Seq seq = commit.message.newest_seq();
+      if (!range || !range->is_aggregate) VXS_TRY(add_watches_after(seq));
+      if (!wants_more()) return {};
+      ++count;
+      last_seq = seq;
+      return add(commit);
+    };
     Result<void> status;
-    VXS_TRY(reader::walk_log(repository_, head, filter, [&](const reader::HistoryCommit& commit) {
-      status = visit(commit);
-      const bool continues = status && context_.out.is_open() && (limit == 0 || count < limit);
-      if (!continues) searched_after = commit.message.newest_seq();
-      return continues;
-    }));
-    filter.after_seq = searched_after;
-    return status.map([&] { return count; });
+    if (with_commits) {
+      VXS_TRY(reader::walk_log(repository_, head, filter, [&](const reader::HistoryCommit& commit) {
+        status = visit(commit);
+        return status && wants_more();
+      }));
+    }
+    VXS_TRY(status);
+    VXS_TRY(add_watches_after(0));
+    if (!wants_more()) filter.after_seq = last_seq;
+    return count;
+  }
+
+  /// Queues the last `limit` new changes to watches (0: all). They need not come with a commit.
+  Result<void> catch_up_watches(std::uint64_t limit, std::vector<std::string>& notes) {
+    const reader::HistoryCommit& head = lookups_->head;
+    reader::LogFilter range = query_.filter;
+    range.after_seq = std::max(range.after_seq, followed_watch_seq_);
+    const auto watches = open_watches(head.id, range, /*is_bounded=*/followed_watch_seq_ == 0);
+    if (!watches) return {};
+    VXS_TRY(walk(head.id, range, limit, watches.get(), /*with_commits=*/false));
+    followed_watch_seq_ = std::max(followed_watch_seq_, head.seq());
+    add_watch_notes(*watches, notes);
+    return {};
   }
 
   Result<void> print_pending() {
     for (; !pending_.empty() && context_.out.is_open(); pending_.pop_back()) {
       const Pending& entry = pending_.back();
+      if (entry.watch) {
+        print(*entry.watch);
+        continue;
+      }
       const auto commit = VXS_TRY(entry.record ? Result<reader::HistoryCommit>(*entry.record)
                                                : reader::read_commit(repository_, entry.id));
       VXS_TRY(print(commit));
@@ -115,34 +227,62 @@ class LogPrinter {
   /// Prints the last `limit` new entries (0: all), oldest first, and advances the cursors.
   Result<void> catch_up(std::vector<Cursor>& cursors, std::uint64_t limit) {
     std::vector<reader::LogFilter> searched;
+    const auto main = VXS_TRY(repository_.main_head());
+    VXS_TRY(start_at(main));
     for (Cursor& cursor : cursors) {
       const bool is_failed = cursor.filter.source == reader::LogSource::kFailed;
-      const auto main = VXS_TRY(repository_.main_head());
       const auto head = VXS_TRY(is_failed ? repository_.failed_head() : main);
       if (head.is_null() || std::exchange(cursor.head, head) == head) continue;
       const auto newest = VXS_TRY(reader::read_commit_head(repository_, head));
       reader::LogFilter& filter = searched.emplace_back(cursor.filter);
       // walk_log() reads the head of `failed` again, and it may have advanced by then.
       if (is_failed) filter.up_to_seq = std::min(newest.seq, filter.up_to_seq.value_or(newest.seq));
-      VXS_TRY(walk(main, filter, limit));
+      VXS_TRY(walk(main, filter, limit, nullptr, !query_.only_watches));
       cursor.filter.after_seq = std::max(query_.filter.after_seq, newest.seq);
       cursor.filter.since_us.reset();
     }
-    if (searched.size() > 1) std::ranges::stable_sort(pending_, std::greater<>(), &Pending::seq);
+    std::vector<std::string> notes;
+    const std::size_t commit_count = pending_.size();
+    VXS_TRY(catch_up_watches(limit, notes));
+    if (searched.size() > 1 || pending_.size() > commit_count)
+      std::ranges::stable_sort(pending_, std::greater<>(), &Pending::seq);
+    // A release also ends the domain's watches.
+    const auto repeats =
+        std::ranges::unique(pending_, [](const Pending& first, const Pending& second) {
+          return first.seq == second.seq && second.watch &&
+                 second.watch->change.kind == store::WatchEvent::Kind::kRelease;
+        });
+    pending_.erase(repeats.begin(), repeats.end());
     if (limit != 0 && pending_.size() > limit) pending_.resize(limit);
     VXS_TRY(print_pending());
+    for (const std::string& note : notes) {
+      if (printed_notes_.insert(note).second) note_search(context_, note);
+    }
     for (const auto& filter : searched) VXS_TRY(note_coverage(context_, repository_, filter));
     context_.out.flush();
     return {};
   }
 
-  Result<void> print(const reader::HistoryCommit& commit) {
+  void print(const WatchEntry& entry) {
     if (context_.json()) {
-      auto json = VXS_TRY(entry_json(commit, labels_, style_.patch));
+      context_.out.write(entry.json(labels_));
+    } else {
+      text_.write(entry);
+    }
+    context_.out.end_of_item();
+  }
+
+  Result<void> print(const reader::HistoryCommit& commit) {
+    const auto race = VXS_TRY(lookups_->races.find(commit));
+    const bool has_patch =
+        style_.patch && (query_.patches_failed || !commit.is_failed_transaction());
+    if (context_.json()) {
+      auto json = VXS_TRY(entry_json(commit, labels_, has_patch, race, lookups_->retries));
+      if (style_.patch && !has_patch) json["changes"] = Json::array();
       context_.out.write(json_line("commit", std::move(json)));
     } else {
-      VXS_TRY(text_.write(commit));
-      if (style_.patch) VXS_TRY(print_patch(commit));
+      VXS_TRY(text_.write(commit, race));
+      if (has_patch) VXS_TRY(print_patch(commit));
     }
     context_.out.end_of_item();
     return {};
@@ -169,6 +309,9 @@ class LogPrinter {
   const LogStyle& style_;
   reader::VmLabels labels_;
   LogText text_;
+  std::unique_ptr<Lookups> lookups_;
+  Seq followed_watch_seq_ = 0;  ///< --follow has handled the watches up to this record
+  std::set<std::string> printed_notes_;
   std::vector<Pending> pending_;  ///< newest first
 };
 

@@ -23,14 +23,16 @@ struct LogQuery {
   /// A patch shows only the nodes at or below `root` that the optional `contains` accepts.
   std::string root = "/";
   std::function<bool(std::string_view path, Seq seq)> contains{};
+  store::KeyPredicate may_contain{};  ///< The same for index keys. Empty if all nodes are selected.
   bool has_start = false;  ///< The user gave a start, so `follow` prints all entries since then.
   /// If set, the log includes the watches that it accepts.
   reader::WatchChanges::Predicate matches_watch{};
   bool only_watches = false;
   bool only_races = false;     ///< Only the entries with an overwrite or a race (reader/races.hh).
   bool patches_failed = true;  ///< A patch also shows the changes that a transaction discarded.
-  /// Optional. Returns remarks on the finished search, given whether its result was empty.
-  std::function<std::vector<std::string>(bool is_empty)> notes{};
+  /// Optional. Returns remarks on the finished search, given its range and whether it found
+  /// nothing.
+  std::function<Result<std::vector<std::string>>(const reader::LogFilter&, bool is_empty)> notes{};
 };
 
 /// Prints the selected entries, reports expired history and errors, and returns the exit code.

@@ -7,7 +7,9 @@
 #include <span>
 #include <utility>
 
+#include "store/history/reader/revision.hh"
 #include "tools/vxs/commits/entry_summary.hh"
+#include "tools/vxs/commits/race_format.hh"
 #include "tools/vxs/commits/transaction.hh"
 #include "tools/vxs/output/display.hh"
 
@@ -50,21 +52,56 @@ Result<GraphNode::Kind> graph_kind(const reader::Repository& repository,
 
 }  // namespace
 
-Result<void> LogText::write(const reader::HistoryCommit& commit) {
+Result<void> LogText::write(const reader::HistoryCommit& commit,
+                            const std::optional<reader::Race>& race) {
   auto notes = VXS_TRY(transaction_notes(commit, labels_));
-  const bool is_compact = !style_.oneline && (style_.graph || out_.is_terminal());
-  if (is_compact) write_date(commit);
+  if (race) notes.push_back(describe_race(*race, labels_));
+  if (is_compact() && commit.source().has_times()) write_date(commit.time_us);
   if (style_.graph) {
     const GraphRow row = VXS_TRY(place(commit, notes));
     gutter_width_ = std::max(kMinGutterWidth, row.size() + 1);
     write_gutter(row);
   }
-  if (is_compact) {
-    write_compact(commit, notes);
+  if (is_compact()) {
+    write_compact(commit);
   } else {
-    write_one_line(commit, notes);
+    write_one_line(commit);
   }
+  write_notes(notes);
   return {};
+}
+
+void LogText::write(const WatchEntry& entry) {
+  const reader::WatchChange& change = entry.change;
+  const std::string seq = fmt::format("#{}", change.seq);
+  const std::string no_commit = "-         ";
+  if (is_compact()) write_date(change.time_us);
+  if (style_.graph) {
+    const auto placement = graph_.place({GraphNode::Kind::kEvent, change.seq, change.time_us});
+    write_fork(placement.fork);
+    gutter_width_ = std::max(kMinGutterWidth, placement.row.size() + 1);
+    write_gutter(placement.row);
+  }
+  if (is_compact()) {
+    seq_width_ = std::max(seq_width_, seq.size() + 1);
+    std::size_t column = write_padded(Colour::kDim, format_time_of_day(change.time_us), 0);
+    column += write_padded(Colour::kYellow, seq, seq_width_);
+    if (style_.commits) column += write_padded(Colour::kDim, no_commit, 0);
+    column += write_padded(Colour::kCyan, (style_.graph ? entry.client : entry.author) + ' ',
+                           kAuthorWidth + 2);
+    write_folded({Colour::kDim, entry.describe()}, column, kSeqColumn + 2);
+  } else {
+    out_.write(Colour::kYellow, style_.oneline ? seq + ' ' : fmt::format("{:>8}", change.seq));
+    if (!style_.oneline) {
+      out_.write(Colour::kDim,
+                 fmt::format("  {}  {}  ", reader::format_local_time(change.time_us), no_commit));
+    }
+    out_.write(Colour::kCyan, entry.author + ':');
+    out_.write(' ' + entry.describe());
+  }
+  std::vector<StyledText> notes;
+  if (entry.race) notes.push_back(describe_race(*entry.race, labels_));
+  write_notes(notes);
 }
 
 void LogText::write_patch_line(const StyledText& line) {
@@ -157,36 +194,35 @@ void LogText::start_line(std::size_t indent) {
   out_.write(std::string(indent, ' '));
 }
 
-void LogText::write_date(const reader::HistoryCommit& commit) {
-  const std::string date = format_timestamp_ms(commit.time_us).substr(0, kDateLength);
-  if (!commit.source().has_times() || date == last_date_) return;
+void LogText::write_date(std::int64_t time_us) {
+  const std::string date = format_timestamp_ms(time_us).substr(0, kDateLength);
+  if (date == last_date_) return;
   if (!std::exchange(last_date_, date).empty()) start_line(0);
   write_line(out_, {Colour::kBold, date});
 }
 
-void LogText::write_one_line(const reader::HistoryCommit& commit,
-                             const std::vector<StyledText>& notes) {
+void LogText::write_one_line(const reader::HistoryCommit& commit) {
   if (style_.oneline) {
     out_.write(Colour::kYellow, format_seq(commit) + ' ');
     write_subject(out_, commit, labels_);
   } else {
     write_entry_line(out_, commit, labels_);
   }
-  for (const StyledText& note : notes) {
-    out_.write("; ");
-    out_.write(note.colour, note.text);
-  }
-  out_.write("\n");
+  if (commit.is_failed_transaction() && !is_unchanged_retry(commit))
+    out_.write(Colour::kRed, " (failed)");
 }
 
-void LogText::write_compact(const reader::HistoryCommit& commit,
-                            const std::vector<StyledText>& notes) {
+std::size_t LogText::write_padded(Colour colour, const std::string& text, std::size_t width) {
+  const std::size_t padded = std::max(width, display_width(text) + 1);
+  out_.write(colour, text);
+  out_.write(std::string(padded - display_width(text), ' '));
+  return padded;
+}
+
+void LogText::write_compact(const reader::HistoryCommit& commit) {
   std::size_t column = 0;
   const auto write_column = [&](Colour colour, const std::string& text, std::size_t width) {
-    const std::size_t padded = std::max(width, display_width(text) + 1);
-    out_.write(colour, text);
-    out_.write(std::string(padded - display_width(text), ' '));
-    column += padded;
+    column += write_padded(colour, text, width);
   };
   if (commit.source().has_times()) {
     write_column(Colour::kDim, format_time_of_day(commit.time_us), 0);
@@ -219,6 +255,16 @@ void LogText::write_compact(const reader::HistoryCommit& commit,
       start_line(kSeqColumn + 2);
       write_folded({colour, key}, kSeqColumn + 2, kSeqColumn + 4);
     }
+  }
+}
+
+void LogText::write_notes(const std::vector<StyledText>& notes) {
+  if (!is_compact()) {
+    for (const StyledText& note : notes) {
+      out_.write("; ");
+      out_.write(note.colour, note.text);
+    }
+    return out_.write("\n");
   }
   for (const StyledText& note : notes) {
     start_line(kNoteIndent);

@@ -16,6 +16,7 @@
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/commits/graph_layout.hh"
 #include "tools/vxs/commits/log_style.hh"
+#include "tools/vxs/commits/watch_entry.hh"
 
 namespace vxs::tools {
 
@@ -26,7 +27,9 @@ class LogText {
       : out_(out), labels_(labels), style_(style) {}
 
   /// Prints an entry. A graph requires the newest entry first. Errors: kIo, kDamaged.
-  [[nodiscard]] Result<void> write(const reader::HistoryCommit& commit);
+  [[nodiscard]] Result<void> write(const reader::HistoryCommit& commit,
+                                   const std::optional<reader::Race>& race);
+  void write(const WatchEntry& entry);
   /// Prints one line of the last entry's patch.
   void write_patch_line(const StyledText& line);
   /// Ends the open lanes of a graph.
@@ -45,9 +48,16 @@ class LogText {
   void write_fork(const std::optional<GraphLayout::Fork>& fork);
   /// Prints the graph's part of a line. Does nothing without a graph.
   void write_gutter(const GraphRow& row);
-  void write_date(const reader::HistoryCommit& commit);
-  void write_one_line(const reader::HistoryCommit& commit, const std::vector<StyledText>& notes);
-  void write_compact(const reader::HistoryCommit& commit, const std::vector<StyledText>& notes);
+  [[nodiscard]] bool is_compact() const {
+    return !style_.oneline && (style_.graph || out_.is_terminal());
+  }
+  void write_date(std::int64_t time_us);
+  /// Pads `text` to `width`, or adds one space, and returns the width of the result.
+  std::size_t write_padded(Colour colour, const std::string& text, std::size_t width);
+  /// Ends an entry.
+  void write_notes(const std::vector<StyledText>& notes);
+  void write_one_line(const reader::HistoryCommit& commit);
+  void write_compact(const reader::HistoryCommit& commit);
   /// Completes a line that has `column` characters after the gutter. Further lines get `indent`.
   void write_folded(const StyledText& text, std::size_t column, std::size_t indent);
   void start_line(std::size_t indent);

@@ -21,7 +21,7 @@ std::string canonical_command(std::string_view name) {
 
 }  // namespace
 
-AuthorFilter::Process AuthorFilter::Process::parse(std::string_view text) {
+AuthorName::Process AuthorName::Process::parse(std::string_view text) {
   Process process;
   const std::size_t at = text.rfind('@');
   if (at != std::string_view::npos && at != 0 && !text.ends_with(']')) {
@@ -37,18 +37,18 @@ AuthorFilter::Process AuthorFilter::Process::parse(std::string_view text) {
   return process;
 }
 
-AuthorFilter::AuthorFilter(std::string_view text)
+AuthorName::AuthorName(std::string_view text)
     : text_(canonical_command(text)), process_(Process::parse(text)) {
   if (text.ends_with(store::kEllipsis)) prefix_ = text.substr(0, text.rfind(store::kEllipsis));
   consume_prefix(text, "dom");
   if (const auto domid = parse_integer<DomId>(text)) vm_ = reader::DomainInstance{.domid = *domid};
 }
 
-Result<AuthorFilter> AuthorFilter::resolve(const reader::Repository& repository,
-                                           std::string_view text) {
-  AuthorFilter filter(text);
+Result<AuthorName> AuthorName::resolve(const reader::Repository& repository,
+                                       std::string_view text) {
+  AuthorName filter(text);
   if (filter.prefix_) filter.labels_ = std::make_shared<reader::VmLabels>(repository);
-  if (text.empty() || filter.vm_ || filter.prefix_) return filter;
+  if (filter.vm_ || filter.prefix_) return filter;
   const auto vm = find_vm(repository, text);
   if (vm) {
     filter.vm_ = *vm;
@@ -61,8 +61,8 @@ Result<AuthorFilter> AuthorFilter::resolve(const reader::Repository& repository,
   return filter;
 }
 
-bool AuthorFilter::matches_process(std::string_view command, std::string_view pid,
-                                   std::string_view host) const {
+bool AuthorName::matches_process(std::string_view command, std::string_view pid,
+                                 std::string_view host) const {
   const auto accepts = [](std::string_view wanted, std::string_view actual) {
     return wanted.empty() || wanted == actual;
   };
@@ -71,12 +71,12 @@ bool AuthorFilter::matches_process(std::string_view command, std::string_view pi
           accepts(process_.host, host));
 }
 
-bool AuthorFilter::matches_domain(DomId domid, Seq seq) const {
+bool AuthorName::matches_domain(DomId domid, Seq seq) const {
   return vm_ && vm_->domid == domid && vm_->from_seq <= seq && seq <= vm_->to_seq;
 }
 
-bool AuthorFilter::matches(std::string_view client, DomId domid, Seq seq) const {
-  if (selects_all() || matches_domain(domid, seq)) return true;
+bool AuthorName::matches(std::string_view client, DomId domid, Seq seq) const {
+  if (matches_domain(domid, seq)) return true;
   if (prefix_) return client.starts_with(*prefix_);
   if (const auto label = reader::parse_vm_label(client); label && label->domid == domid) {
     const auto wanted = reader::parse_vm_label(text_).value_or(reader::NameAndDomid{text_, domid});
@@ -86,8 +86,7 @@ bool AuthorFilter::matches(std::string_view client, DomId domid, Seq seq) const 
   return matches_process(process.command, process.pid, process.host);
 }
 
-bool AuthorFilter::matches(const reader::HistoryCommit& commit) const {
-  if (selects_all()) return true;
+bool AuthorName::matches(const reader::HistoryCommit& commit) const {
   if (prefix_ && labels_) return commit_client(commit, *labels_).starts_with(*prefix_);
   const auto domid = commit.message.domid();
   if (!domid) {
@@ -107,8 +106,17 @@ bool AuthorFilter::matches(const reader::HistoryCommit& commit) const {
          is_selected(store::tool_caller(connection.command(), commit.started_by()));
 }
 
-store::KeyPredicate AuthorFilter::index_predicate() const {
-  if (selects_all() || prefix_ || text_ == "daemon" || text_ == "unknown") return {};
+bool AuthorName::matches(const store::WatchEvent& watch) const {
+  const store::WatchClient& client = watch.client;
+  if (matches_domain(client.domid, watch.seq)) return true;
+  if (client.command.empty()) return client.domid == 0 && text_ == kKernelAuthor;
+  const std::string pid = client.pid == 0 ? "" : std::to_string(client.pid);
+  if (prefix_) return (client.command + '[' + pid + ']').starts_with(*prefix_);
+  return matches_process(client.command, pid, client.host) || text_ == client.tool;
+}
+
+store::KeyPredicate AuthorName::index_predicate() const {
+  if (prefix_ || text_ == "daemon" || text_ == "unknown") return {};
   std::string domain = text_ == kKernelAuthor ? "0" : "";
   if (vm_) domain = std::to_string(vm_->domid);
   const std::array processes{
@@ -118,6 +126,25 @@ store::KeyPredicate AuthorFilter::index_predicate() const {
     using enum store::CommitKey::Kind;
     return (key.kind == kDomain && key.text == domain) ||
            (key.kind == kProcess && std::ranges::find(processes, key.text) != processes.end());
+  };
+}
+
+Result<AuthorFilter> AuthorFilter::resolve(const reader::Repository& repository,
+                                           const std::vector<std::string>& texts) {
+  AuthorFilter filter;
+  for (const std::string& text : texts)
+    filter.names_.push_back(VXS_TRY(AuthorName::resolve(repository, text)));
+  return filter;
+}
+
+store::KeyPredicate AuthorFilter::index_predicate() const {
+  std::vector<store::KeyPredicate> predicates;
+  for (const AuthorName& name : names_) {
+    if (!predicates.emplace_back(name.index_predicate())) return {};
+  }
+  if (predicates.size() <= 1) return predicates.empty() ? nullptr : predicates.front();
+  return [predicates](const store::CommitKey& key) {
+    return std::ranges::any_of(predicates, [&](const auto& accepts) { return accepts(key); });
   };
 }
 

@@ -9,6 +9,7 @@
 #include "store/history/format/refusal.hh"
 #include "store/history/reader/refusals.hh"
 #include "store/xen/device.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 #include "tools/vxs/context/since.hh"
 
@@ -20,6 +21,27 @@ bool has_wildcard(std::string_view pattern) { return pattern.find('*') != std::s
 bool pattern_selects(std::string_view pattern, std::string_view path) {
   return has_wildcard(pattern) ? protocol::path_glob_matches(pattern, path)
                                : protocol::is_within(path, pattern);
+}
+
+/// Whether `pattern` may select `path` or one of its descendants.
+bool pattern_reaches(std::string_view pattern, std::string_view path) {
+  if (has_wildcard(pattern)) return protocol::path_glob_matches_subtree(pattern, path);
+  return path == "/" || protocol::is_within(pattern, path) || protocol::is_within(path, pattern);
+}
+
+/// Whether `watch` is on an ancestor of the nodes that `pattern` selects, and is deep enough.
+bool watch_covers(const store::WatchEvent& watch, std::string_view pattern) {
+  const auto level = [](std::string_view path) {
+    return path == "/" ? 0 : std::ranges::count(path, '/');
+  };
+  // Any watch at all could be above the matches of "**".
+  const std::size_t any_depth = pattern.find("/**");
+  if (any_depth != std::string_view::npos)
+    pattern = pattern.substr(0, std::max<std::size_t>(any_depth, 1));
+  const auto distance = level(pattern) - level(watch.path);
+  return distance >= 0 && std::cmp_less_equal(distance, watch.depth.value_or(UINT32_MAX)) &&
+         protocol::is_special(pattern) == protocol::is_special(watch.path) &&
+         pattern_reaches(pattern, watch.path);
 }
 
 /// Returns the deepest path that has all matches of `patterns` at or below it.
@@ -77,12 +99,14 @@ Result<ResolvedPath> resolve_any_path(const reader::Repository& repository,
 Result<NodeFilter> NodeFilter::resolve(const reader::Repository& repository,
                                        const Operands& operands) {
   NodeFilter filter;
-  if (operands.vm.empty() && operands.paths.empty()) return filter;
+  if (operands.vms.empty() && operands.paths.empty()) return filter;
   const auto head = VXS_TRY(repository.main_head());
-  if (!operands.vm.empty()) {
-    filter.vm_ = VXS_TRY(find_vm(repository, operands.vm));
-    filter.vm_nodes_ = VXS_TRY(reader::VmNodes::find(repository, head, filter.vm_));
-    filter.device_ = operands.device;
+  for (const auto& [name, device] : operands.vms) {
+    const auto instance = VXS_TRY(find_vm(repository, name));
+    auto nodes = VXS_TRY(reader::VmNodes::find(repository, head, instance));
+    std::string pattern = xen::domain_path(instance.domid) + '/' + device;
+    if (has_wildcard(pattern)) VXS_TRY(resolve_glob(repository, head, pattern));
+    filter.vms_.push_back({instance, std::move(nodes), device, std::move(pattern)});
   }
   for (const std::string& text : operands.paths) {
     auto resolved = VXS_TRY(has_wildcard(text) ? resolve_glob(repository, head, text)
@@ -95,19 +119,21 @@ Result<NodeFilter> NodeFilter::resolve(const reader::Repository& repository,
   return filter;
 }
 
-bool NodeFilter::selects_domain(std::optional<DomId> domid) const noexcept {
-  return paths_.empty() && device_.empty() && (!vm_nodes_ || domid == vm_.domid);
+bool NodeFilter::selects_domain(std::optional<DomId> domid, std::optional<Seq> seq) const {
+  return paths_.empty() && any_vm([&](const Vm& vm) {
+           return vm.device.empty() && domid == vm.instance.domid && (!seq || vm.exists_at(*seq));
+         });
 }
 
 bool NodeFilter::is_in_vm(std::string_view path, Seq seq) const {
-  return !vm_nodes_ || vm_nodes_->contains(path, seq);
+  return any_vm([&](const Vm& vm) { return vm.exists_at(seq) && vm.nodes.contains(path, seq); });
 }
 
-bool NodeFilter::is_in_device(std::string_view path) const {
-  if (device_.empty()) return true;
+bool NodeFilter::Vm::is_in_device(std::string_view path) const {
+  if (device.empty() || pattern_selects(pattern, path)) return true;
   const xen::Place node = xen::parse(path);
-  return node.side != xen::Side::kNone && node.domid == vm_.domid &&
-         xen::match_device(device_, vm_.domid, node.device_class, node.device) !=
+  return node.side != xen::Side::kNone && node.domid == instance.domid &&
+         xen::match_device(device, instance.domid, node.device_class, node.device) !=
              xen::DeviceMatch::kNone;
 }
 
@@ -116,19 +142,38 @@ bool NodeFilter::contains(std::string_view path, Seq seq) const {
     return pattern.vm.from_seq <= seq && seq <= pattern.vm.to_seq &&
            pattern_selects(pattern.path, path);
   };
-  return (paths_.empty() || std::ranges::any_of(paths_, selects)) && is_in_vm(path, seq) &&
-         is_in_device(path);
+  return (paths_.empty() || std::ranges::any_of(paths_, selects)) && any_vm([&](const Vm& vm) {
+           return vm.exists_at(seq) && vm.nodes.contains(path, seq) && vm.is_in_device(path);
+         });
+}
+
+bool NodeFilter::selects_watch(const store::WatchEvent& watch, Seq seq) const {
+  if (contains(watch.path, seq) || selects_domain(watch.client.domid, seq)) return true;
+  if (paths_.empty()) {
+    // Otherwise, the name of a device would count as a child of the domain path.
+    return any_vm([&](const Vm& vm) {
+      return vm.device.find('/') != std::string::npos && vm.exists_at(seq) &&
+             watch_covers(watch, vm.pattern);
+    });
+  }
+  return may_contain_below(watch.path) &&
+         std::ranges::any_of(paths_, [&](const ResolvedPath& pattern) {
+           return pattern.vm.from_seq <= seq && seq <= pattern.vm.to_seq &&
+                  watch_covers(watch, pattern.path);
+         });
 }
 
 bool NodeFilter::may_contain_below(std::string_view path) const {
   const auto selects_below = [&](const ResolvedPath& pattern) {
-    if (has_wildcard(pattern.path)) return protocol::path_glob_matches_subtree(pattern.path, path);
-    return path == "/" || protocol::is_within(pattern.path, path) ||
-           protocol::is_within(path, pattern.path);
+    return pattern_reaches(pattern.path, path);
   };
   if (!paths_.empty() && std::ranges::none_of(paths_, selects_below)) return false;
-  if (!xen::parse(path).device.empty() && !is_in_device(path)) return false;
-  return !vm_nodes_ || vm_nodes_->ever_contains(path) || vm_nodes_->may_be_shared_ancestor(path);
+  return any_vm([&](const Vm& vm) {
+    if (!vm.is_in_device(path) && !xen::parse(path).device.empty() &&
+        !pattern_reaches(vm.pattern, path))
+      return false;
+    return vm.nodes.ever_contains(path) || vm.nodes.may_be_shared_ancestor(path);
+  });
 }
 
 bool NodeFilter::may_match(const store::CommitKey& key) const {
@@ -140,13 +185,19 @@ bool NodeFilter::may_match(const store::CommitKey& key) const {
   const auto selects = [&](const ResolvedPath& pattern) {
     return pattern_selects(pattern.path, key.text);
   };
-  return (paths_.empty() || std::ranges::any_of(paths_, selects)) &&
-         (!vm_nodes_ || vm_nodes_->ever_contains(key.text)) && is_in_device(key.text);
+  return (paths_.empty() || std::ranges::any_of(paths_, selects)) && any_vm([&](const Vm& vm) {
+           return vm.nodes.ever_contains(key.text) && vm.is_in_device(key.text);
+         });
 }
 
 void NodeFilter::restrict_to_lifetime(reader::LogFilter& filter) const {
   // The lifetime includes the clean-up that follows the removal of the domain path.
-  if (vm_nodes_) restrict_range(filter, vm_.from_seq, vm_nodes_->last_seq());
+  Seq first = ~Seq{0}, last = 0;
+  for (const Vm& vm : vms_) {
+    first = std::min(first, vm.instance.from_seq);
+    last = std::max(last, vm.nodes.last_seq());
+  }
+  if (!vms_.empty()) restrict_range(filter, first, last);
   if (paths_.size() == 1) restrict_range(filter, paths_[0].vm.from_seq, paths_[0].vm.to_seq);
 }
 

@@ -60,18 +60,20 @@ Result<bool> is_vm_operand(const reader::Repository& repository, const std::stri
                  fmt::format("use '--vm {0}' or '--until {0}'", text));
 }
 
-/// Distinguishes "vif0" and "vif/0" from a path, including those of dom0 that concern a VM.
-bool has_device_syntax(std::string_view text) {
-  return !text.empty() && text.find_first_of(":*@") == std::string_view::npos &&
-         std::ranges::count(text, '/') <= 1 && !text.starts_with('/') &&
-         !text.starts_with("backend") && !text.starts_with("device-model");
+/// Distinguishes "vif0" and "memory/target" from other paths, including those of dom0 that concern
+/// a VM.
+bool is_relative_to_vm(std::string_view text) {
+  return !text.empty() && text.find_first_of(":@") == std::string_view::npos &&
+         !text.starts_with('/') && !text.starts_with("**") && !text.starts_with("backend") &&
+         !text.starts_with("device-model");
 }
 
 Result<void> add_number_operand(const std::string& text, Operands& operands) {
-  if (!operands.vm.empty()) {
-    operands.device += operands.device.empty() ? text : ' ' + text;
+  if (!operands.vms.empty()) {
+    std::string& device = operands.vms.back().device;
+    device += device.empty() ? text : ' ' + text;
   } else if (parse_integer<DomId>(text)) {
-    operands.vm = text;
+    operands.vms.push_back({text});
   } else {
     return invalid(fmt::format("invalid domid '{0}': for the changes up to #{0}, use ..{0}", text));
   }
@@ -84,22 +86,26 @@ Result<void> add_operand(const reader::Repository& repository, const std::string
   constexpr std::size_t kMaxNumberDigits = 9;
   if (text.size() <= kMaxNumberDigits && parse_integer<std::uint32_t>(text))
     return add_number_operand(text, operands);
-  if (is_punctuated_vm_name(repository, text)) return set_once(operands.vm, text, "VM", text);
+  const auto add_vm = [&] {
+    operands.vms.push_back({text});
+    return Result<void>{};
+  };
+  if (is_punctuated_vm_name(repository, text)) return add_vm();
   if (const auto range = reader::split_range(text)) {
     VXS_TRY(set_once(operands.since, range->from, "start of the range", text));
     return set_once(operands.until, range->to, "end of the range", text);
   }
   const bool is_vm = VXS_TRY(is_vm_operand(repository, text));
-  if (is_vm) return set_once(operands.vm, text, "VM", text);
+  if (is_vm) return add_vm();
   const auto revision = reader::parse_revision(repository, text);
   if (revision) return set_once(operands.until, text, "end of the range", text);
   const bool is_revision_syntax =
       text.find_first_of("^~") < text.find('@', 1) && text.find_first_of("/:") == std::string::npos;
   if (revision.error().kind != Error::Kind::kInvalid || is_revision_syntax)
     return tl::make_unexpected(revision.error());
-  if (!operands.vm.empty() && has_device_syntax(text))
-    return set_once(operands.device, text, "device", text);
-  operands.paths.push_back(text);
+  if (!operands.vms.empty() && is_relative_to_vm(text))
+    return set_once(operands.vms.back().device, text, "device", text);
+  operands.paths.push_back(text.starts_with("**") ? '/' + text : text);
   return {};
 }
 
@@ -107,7 +113,8 @@ Result<void> add_operand(const reader::Repository& repository, const std::string
 
 Result<Operands> classify_operands(const reader::Repository& repository,
                                    const SelectionOptions& options) {
-  Operands operands{.vm = options.vm, .since = options.since, .until = options.until};
+  Operands operands{.since = options.since, .until = options.until};
+  for (const std::string& name : options.vm) operands.vms.push_back({name});
   for (const std::string& text : options.operands) VXS_TRY(add_operand(repository, text, operands));
   return operands;
 }

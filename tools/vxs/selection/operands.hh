@@ -32,7 +32,7 @@ struct Operands {
 };
 
 /// Tries the interpretations of each operand in this order: a range; a VM; a revision; a
-/// device, of the preceding VM; a path. A bare number is a domid or a device ID, as in `vxs why`.
+/// device of the preceding VM; a path. A bare number is a domid or a device ID, as in `vxs why`.
 /// Errors: kInvalid (an ambiguous or repeated argument), kNotFound, kIo.
 [[nodiscard]] Result<Operands> classify_operands(const reader::Repository& repository,
                                                  const SelectionOptions& options);

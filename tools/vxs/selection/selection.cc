@@ -15,6 +15,7 @@
 #include "store/history/reader/attempts.hh"
 #include "store/history/reader/requests.hh"
 #include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/commits/refusal_format.hh"
 #include "tools/vxs/context/since.hh"
 #include "tools/vxs/selection/author_filter.hh"
 #include "tools/vxs/selection/grep_pattern.hh"
@@ -25,6 +26,11 @@ namespace vxs::tools {
 namespace {
 
 using store::Op;
+
+/// The index lacks the reads of committed transactions, so only this many are searched by default.
+constexpr std::uint64_t kMaxSearchedForReads = 1000;
+
+bool is_watch_op(std::string_view op) { return op == "watch" || op == "unwatch"; }
 
 Result<Op> parse_op_option(std::string_view op) {
   // Each valid value, and the words that users are likely to try instead.
@@ -43,7 +49,7 @@ Result<Op> parse_op_option(std::string_view op) {
       {Op::kGap, ""},
       {Op::kSplit, ""},
   }};
-  if (op.empty()) return Op::kNone;
+  if (op.empty() || is_watch_op(op)) return Op::kNone;
   std::vector<std::string_view> names;
   std::string hint;
   for (const auto& [choice, synonyms] : kChoices) {
@@ -54,8 +60,9 @@ Result<Op> parse_op_option(std::string_view op) {
       hint = fmt::format("did you mean '{}'?", name);
     }
   }
-  return invalid(
-      fmt::format("invalid operation '{}': expected one of {}", op, fmt::join(names, ", ")), hint);
+  return invalid(fmt::format("invalid operation '{}': expected one of {}, watch, unwatch", op,
+                             fmt::join(names, ", ")),
+                 hint);
 }
 
 bool key_may_match_op(const store::CommitKey& key, Op op) {
@@ -99,6 +106,7 @@ class Selection::Matcher {
   /// The predicates of `filter` refer to this object, so it must not move afterwards.
   Result<void> resolve(const SelectionOptions& options) {
     op_ = VXS_TRY(parse_op_option(options.op));
+    if (is_watch_op(options.op)) selects_watch_start = options.op == "watch";
     value_ = protocol::escaped(options.value);
     if (!options.grep.empty())
       grep_ = VXS_TRY(GrepPattern::compile(options.grep, options.ignore_case));
@@ -109,16 +117,20 @@ class Selection::Matcher {
     author_ = VXS_TRY(AuthorFilter::resolve(repository_, options.by));
     nodes = VXS_TRY(NodeFilter::resolve(repository_, operands));
     nodes.restrict_to_lifetime(filter);
+    const auto has_device = [](const Operands::Vm& vm) { return !vm.device.empty(); };
+    if (options.with_reads && !nodes.selects_all() && op_ == Op::kNone && value_.empty() &&
+        (!operands.paths.empty() || std::ranges::any_of(operands.vms, has_device)))
+      read_budget_ = operands.since.empty() ? kMaxSearchedForReads : UINT64_MAX;
     add_key_filters();
     return {};
   }
 
   [[nodiscard]] bool is_range_only() const noexcept {
-    return !filters_changes() && author_.selects_all() && !grep_;
+    return !filters_changes() && author_.selects_all() && !grep_ && !selects_watch_start;
   }
 
   [[nodiscard]] Result<bool> matches(const reader::HistoryCommit& commit) const {
-    if (!author_.matches(commit)) return false;
+    if (selects_watch_start || !author_.matches(commit)) return false;
     if (!filters_changes() && !grep_) return true;
     const reader::CommitRequests listed = reader::parse_requests(commit);
     if (filters_changes()) {
@@ -128,6 +140,44 @@ class Selection::Matcher {
     return grep_ ? matches_grep(commit, listed) : true;
   }
 
+  [[nodiscard]] bool can_match_watches() const { return op_ == Op::kNone && value_.empty(); }
+
+  [[nodiscard]] bool matches_watch(const store::WatchEvent& watch,
+                                   const reader::WatchChange& change) const {
+    return selects_watch_start.value_or(change.is_start()) == change.is_start() &&
+           author_.matches(watch) && nodes.selects_watch(watch, change.seq) &&
+           (!grep_ || grep_->is_found_in(watch.path));
+  }
+
+  [[nodiscard]] bool has_subject() const noexcept {
+    return !operands.vms.empty() || !operands.paths.empty() || !author_.selects_all();
+  }
+
+  [[nodiscard]] Result<std::vector<std::string>> notes(const reader::LogFilter& searched,
+                                                       bool is_empty) const {
+    std::vector<std::string> texts;
+    const auto omissions = VXS_TRY(find_omitted_refusals(searched));
+    if (omissions) {
+      reader::VmLabels labels(repository_);
+      texts.push_back(describe_omissions(*omissions, labels));
+    }
+    if (reads_searched_from_ != 0) {
+      texts.push_back(
+          fmt::format("the reads of committed transactions before #{} were not searched; use "
+                      "--since to include them",
+                      reads_searched_from_));
+    }
+    for (const AuthorName& name : author_.names()) {
+      if (!is_empty || is_recorded(name)) continue;
+      texts.push_back(fmt::format("no change by a client named '{}' is recorded ({})", name.text(),
+                                  name.text().find(',') == std::string::npos
+                                      ? "'top commands' lists the names"
+                                      : "repeat --by to select several"));
+    }
+    return texts;
+  }
+
+  std::optional<bool> selects_watch_start;  ///< Set if --op selects watches.
   Operands operands;
   NodeFilter nodes;
   reader::LogFilter filter;
@@ -140,9 +190,45 @@ class Selection::Matcher {
     return !nodes.selects_all() || op_ != Op::kNone || !value_.empty();
   }
 
+  [[nodiscard]] Result<std::optional<reader::RefusalOmissions>> find_omitted_refusals(
+      const reader::LogFilter& searched) const {
+    if ((op_ != Op::kNone && op_ != Op::kRefused) || selects_watch_start || !value_.empty() ||
+        searched.only_transactions || searched.only_overwrites ||
+        searched.source == reader::LogSource::kFailed)
+      return std::nullopt;
+    return reader::find_omitted_refusals(
+        repository_, searched.range(), nodes.root(), [&](const reader::HistoryCommit& commit) {
+          const auto refusal = store::parse_refusal(commit.domain_event());
+          return refusal && author_.matches(commit) &&
+                 (nodes.selects_domain(commit.message.domid()) ||
+                  nodes.may_contain_below(refusal->path));
+        });
+  }
+
+  /// Returns true if in doubt.
+  [[nodiscard]] bool is_recorded(const AuthorName& name) const {
+    reader::LogFilter any;
+    any.source = reader::LogSource::kAll;
+    any.key_filters = {name.index_predicate()};
+    any.prune = [](const store::CommitKey& key) {
+      using enum store::CommitKey::Kind;
+      return key.kind == kProcess || key.kind == kDomain ? std::nullopt
+                                                         : std::optional<std::size_t>(0);
+    };
+    const auto head = repository_.main_head();
+    if (name.is_vm() || !any.key_filters.front() || !head) return true;
+    bool is_found = false;
+    const auto stop = [&](const reader::HistoryCommit&) {
+      is_found = true;
+      return false;
+    };
+    return !reader::walk_log(repository_, *head, any, stop) || is_found;
+  }
+
   void add_key_filters() {
     if (!nodes.selects_all() || op_ != Op::kNone) {
       filter.key_filters.emplace_back([this](const store::CommitKey& key) {
+        if (read_budget_ != 0 && key.kind == store::CommitKey::Kind::kTransaction) return true;
         return (op_ == Op::kNone || key_may_match_op(key, op_)) &&
                (nodes.selects_all() || nodes.may_match(key));
       });
@@ -176,21 +262,25 @@ class Selection::Matcher {
     if (const std::string_view event = commit.domain_event(); !event.empty()) {
       if (!value_.empty() || (op_ != Op::kNone && op_ != listed.category)) return false;
       const auto refusal = store::parse_refusal(event);
-      return nodes.selects_domain(commit.message.domid()) ||
+      return nodes.selects_domain(commit.message.domid(), commit.message.newest_seq()) ||
              (refusal && nodes.contains(refusal->path, commit.message.newest_seq()));
     }
     if (commit.is_failed_transaction() && op_ == Op::kNone && value_.empty() &&
         matches_attempt(commit))
       return true;
+    if (read_budget_ != 0 && commit.message.transaction) {
+      if (--read_budget_ == 0) reads_searched_from_ = commit.seq();
+      if (matches_attempt(commit)) return true;
+    }
     return matches_changes(commit, listed);
   }
 
-  /// Whether a failed transaction accessed a selected node, or the selected VM ran it.
+  /// Whether a transaction accessed a selected node, or the selected VM ran it.
   [[nodiscard]] bool matches_attempt(const reader::HistoryCommit& commit) const {
     const auto is_selected = [&](std::string_view path) {
       return nodes.contains(path, commit.seq());
     };
-    return nodes.selects_domain(commit.message.domid()) ||
+    return nodes.selects_domain(commit.message.domid(), commit.seq()) ||
            std::ranges::any_of(reader::accessed_paths(commit), is_selected);
   }
 
@@ -256,6 +346,8 @@ class Selection::Matcher {
   Op op_ = Op::kNone;
   std::string value_;
   std::optional<GrepPattern> grep_;
+  mutable std::uint64_t read_budget_ = 0;  ///< in transactions
+  mutable Seq reads_searched_from_ = 0;
 };
 
 Selection::Selection(std::shared_ptr<const Matcher> matcher) : matcher_(std::move(matcher)) {}
@@ -286,9 +378,18 @@ std::string_view Selection::root() const noexcept { return matcher_->nodes.root(
 std::string Selection::describe_empty(std::string_view noun) const {
   const Operands& operands = matcher_->operands;
   std::string text = fmt::format("no matching {}", noun);
-  if (parse_integer<DomId>(operands.vm)) text += " of dom" + operands.vm;
-  if (!operands.device.empty()) text += " for device '" + operands.device + "'";
-  if (root() != "/") text += fmt::format(" under {}", root());
+  for (const auto& [name, device] : operands.vms) {
+    if (parse_integer<DomId>(name)) text += " of dom" + name;
+    if (!device.empty()) text += " for device '" + device + "'";
+  }
+  const auto glob = std::ranges::find_if(
+      operands.paths, [](const std::string& path) { return path.find('*') != std::string::npos; });
+  if (glob != operands.paths.end()) {
+    text += " for '" + *glob + "'";
+    if (!glob->ends_with("**")) text += " (append /** to include descendants)";
+  } else if (root() != "/") {
+    text += fmt::format(" under {}", root());
+  }
   if (const auto time = filter().since_us) text += " since " + reader::format_local_time(*time);
   if (const auto time = filter().until_us) text += " until " + reader::format_local_time(*time);
   if (matcher_->is_reversed) return text + "; the range ends before it starts";
@@ -296,7 +397,9 @@ std::string Selection::describe_empty(std::string_view noun) const {
     if (path.find_first_of("/:@") == std::string::npos)
       text += ", and no VM or pin is named '" + path + "'";
   }
-  const std::string& number = operands.device.empty() ? operands.vm : operands.device;
+  if (operands.vms.empty()) return text;
+  const Operands::Vm& last = operands.vms.back();
+  const std::string& number = last.device.empty() ? last.name : last.device;
   if (parse_integer<Seq>(number)) text += fmt::format("; for those up to #{0}, use ..{0}", number);
   return text;
 }
@@ -307,7 +410,24 @@ LogQuery Selection::query(std::string_view noun) const {
   query.contains = std::bind_front(&Selection::contains, *this);
   query.root = root();
   query.has_start = has_start();
+  query.notes = std::bind_front(&Matcher::notes, matcher_);
+  if (!matcher_->nodes.selects_all()) {
+    query.may_contain = [matcher = matcher_](const store::CommitKey& key) {
+      return matcher->nodes.may_match(key);
+    };
+  }
   return query;
+}
+
+LogQuery Selection::full_query(std::string_view noun, bool is_narrowed) const {
+  const bool only_watches = matcher_->selects_watch_start.has_value();
+  LogQuery full = query(only_watches ? "watches" : noun);
+  if (!matcher_->can_match_watches() || !(is_narrowed || only_watches || matcher_->has_subject()))
+    return full;
+  full.matches_watch = std::bind_front(&Matcher::matches_watch, matcher_);
+  full.only_watches = only_watches;
+  if (!only_watches) full.filter.source = reader::LogSource::kAll;
+  return full;
 }
 
 }  // namespace vxs::tools

@@ -45,6 +45,9 @@ class Selection {
   [[nodiscard]] std::string describe_empty(std::string_view noun) const;
   /// Returns this selection in the form that the printers take. `noun` is for describe_empty().
   [[nodiscard]] LogQuery query(std::string_view noun) const;
+  /// Like query(), but adds the failed transactions and watches if the selection names a path, VM
+  /// or client, or if the caller narrows it in another way.
+  [[nodiscard]] LogQuery full_query(std::string_view noun, bool is_narrowed = false) const;
 
  private:
   class Matcher;

@@ -1,0 +1,45 @@
+#include "tools/vxs/commits/race_format.hh"
+
+#include <fmt/format.h>
+
+#include <array>
+
+#include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/output/display.hh"
+#include "tools/vxs/output/json.hh"
+
+namespace vxs::tools {
+
+StyledText describe_race(const reader::Race& race, reader::VmLabels& labels) {
+  using enum reader::Race::Kind;
+  const std::string when = fmt::format("{} {} #{} by {}", format_elapsed(race.interval_us),
+                                       race.kind == kEarlyDenial ? "before" : "after",
+                                       race.other.seq(), commit_client(race.other, labels));
+  switch (race.kind) {
+    case kRecreated:
+      return {Colour::kYellow, fmt::format("recreated {} {} removed it",
+                                           labels.path(race.other, race.path) + ',', when)};
+    case kLateWatch:
+      return {Colour::kYellow, "registered " + when + " wrote this node"};
+    case kEarlyDenial:
+      return {Colour::kYellow, "denied " + when + " granted the permission"};
+    case kSuspicion:
+      break;
+  }
+  return {Colour::kMagenta, "suspected race: " + when + " wrote this node"};
+}
+
+Json races_json(const std::optional<reader::Race>& race, reader::VmLabels& labels) {
+  constexpr std::array kNames{"suspicion", "recreated", "late_watch", "early_denial"};
+  Json list = Json::array();
+  if (!race) return list;
+  list.push_back({{"kind", kNames.at(static_cast<std::size_t>(race->kind))},
+                  {"path", race->path},
+                  {"seq", race->other.seq()},
+                  {"client", commit_client(race->other, labels)},
+                  {"time", commit_time_json(race->other)},
+                  {"message", describe_race(*race, labels).text}});
+  return list;
+}
+
+}  // namespace vxs::tools
