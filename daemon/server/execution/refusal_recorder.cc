@@ -9,6 +9,10 @@
 namespace vxs::daemon {
 namespace {
 
+/// The time after which a silent client's limiter is as good as new.
+constexpr std::int64_t kLimiterRefillUs =
+    store::RefusalLimiter::kBurst * store::RefusalLimiter::kPeriodUs;
+
 /// Returns the path as the client sent it, or "" if the request has none.
 std::string_view requested_path(const Request& request) {
   using protocol::MessageType;
@@ -125,8 +129,6 @@ void RefusalRecorder::record_dropped_events() {
 
 void RefusalRecorder::tick() {
   constexpr std::int64_t kSweepIntervalUs = 1'000'000;
-  static constexpr auto kRefillUs =
-      store::RefusalLimiter::kBurst * store::RefusalLimiter::kPeriodUs;
   record_dropped_events();
   const std::int64_t now = clock_.monotonic_us();
   if (now < next_sweep_us_) return;
@@ -135,7 +137,7 @@ void RefusalRecorder::tick() {
     if (client.omitted.is_due(now)) record_omission(client);
   });
   const auto is_idle = [now](const auto& entry) {
-    return entry.second.omitted.empty() && now - entry.second.last_refusal_us >= kRefillUs;
+    return entry.second.omitted.empty() && now - entry.second.last_refusal_us >= kLimiterRefillUs;
   };
   std::erase_if(rings_, is_idle);
   std::erase_if(programs_, is_idle);
