@@ -299,7 +299,7 @@ test('watches, refusals and omissions are in order with the changes', async () =
 });
 
 test('a link scrolls to an old change, even within a group of repeats', async () => {
-  const { seq } = (await query('log', '--changes', '/noise')).at(-20);
+  const { seq } = (await query('log', '/noise')).at(-20);
   await load(`log?change=${seq}`);
   await page.waitForFunction(
     () => document.querySelector('.change.open')?.getBoundingClientRect().bottom <= innerHeight,

@@ -9,26 +9,30 @@ namespace {
 
 struct LogOptions {
   SelectionOptions selection;
-  bool failed = false, overwrites = false, transactions = false, races = false, changes = false;
+  bool failed = false, overwrites = false, transactions = false, races = false;
   LogStyle style;
 };
 
-LogQuery make_log_query(const Selection& selection, const LogOptions& options) {
-  LogQuery query = options.failed         ? selection.query("failed transactions")
-                   : options.overwrites   ? selection.query("overwrites")
-                   : options.transactions ? selection.query("transactions")
-                   : options.changes
-                       ? selection.query("changes")
-                       : selection.full_query(options.races ? "races" : "changes", options.races);
+LogQuery make_log_query(const Selection& selection, const LogOptions& options, bool is_json) {
+  const char* const noun = options.failed         ? "failed transactions"
+                           : options.overwrites   ? "overwrites"
+                           : options.transactions ? "transactions"
+                           : options.races        ? "races"
+                                                  : "changes";
+  LogQuery query = selection.query(noun);
+  // Scripts take the first object of `log --json PATH` for the last change, so JSON needs --graph.
+  const bool is_full = selection.has_subject() && (options.style.graph || !is_json);
+  if (!options.failed && !options.overwrites && !options.transactions &&
+      (is_full || options.races || selection.is_watches_only()))
+    query = selection.full_query(noun);
   query.only_races = options.races;
-  query.patches_failed = options.failed || options.transactions || options.style.graph;
   if (options.overwrites && !options.selection.by.empty())
     query.no_matches += "; --by selects only the client that overwrote";
   query.filter.only_transactions = options.transactions;
   query.filter.only_overwrites = options.overwrites;
   if (options.failed) {
     query.filter.source = reader::LogSource::kFailed;
-  } else if (options.overwrites || options.changes || options.races) {
+  } else if (options.overwrites || options.races) {
     query.filter.source = reader::LogSource::kApplied;
   } else if (options.transactions || options.style.graph) {
     query.filter.source = reader::LogSource::kAll;
@@ -48,7 +52,8 @@ int run(Context& context, const LogOptions& raw_options) {
   options.selection.with_reads = options.transactions;
   const auto selection = Selection::create(*repository, options.selection);
   if (!selection) return report(context, selection.error());
-  return print_log(context, *repository, make_log_query(*selection, options), options.style);
+  return print_log(context, *repository, make_log_query(*selection, options, context.json()),
+                   options.style);
 }
 
 }  // namespace
@@ -58,7 +63,7 @@ Command log_command() {
       "log",
       "List changes and transactions, newest first\n\n"
       "With a PATH, VM or --by, also lists failed transactions and watches, including those on an "
-      "ancestor of PATH. 'vxs log /' lists everything.\n\n"
+      "ancestor of PATH. 'vxs log /' lists everything. With --json, this requires --graph.\n\n"
       "A terminal gets a compact format. In a pipe or file, the columns are the sequence number, "
       "full time, commit ID and subject.\n\n"
       "A guest's write that changes nothing is recorded only in a transaction or below device/, "
@@ -77,8 +82,6 @@ Command log_command() {
   command
       .add("--races", &options.races,
            "Select overwrites, suspected races, recreated nodes, late watches and early denials")
-      .excludes("--failed");
-  command.add("--changes", &options.changes, "Omit failed transactions and watches")
       .excludes("--failed");
   command.add("--graph", &style.graph, "Draw transactions as branches, including failed ones");
   command.add("-p,--patch", &style.patch, "Show the changed values and permissions");

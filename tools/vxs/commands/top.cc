@@ -95,6 +95,8 @@ Result<void> print_top_view(Context& context, const TopOptions& options) {
   if (view.empty() && !options.needs_history() && !is_usage_error)
     print_overview_requests(context, options);
   VXS_TRY(selection);
+  if (selection->is_watches_only())
+    return invalid("cannot rank watches: 'top' counts only changes");
   if (view == "conflicts") {
     LogQuery query = selection->query("conflicts, overwrites or suspected races");
     if (!options.selection.by.empty())

@@ -22,6 +22,9 @@ namespace {
 
 /// Number of past entries that --follow prints if no limit or start is given, as in tail(1).
 constexpr std::uint64_t kFollowBacklog = 10;
+/// The index has no key for races, so a search of the daemon's history without a start examines
+/// only this many entries. A copy is read completely in any case.
+constexpr std::uint64_t kMaxExaminedForRaces = 2000;
 
 class LogPrinter {
  public:
@@ -39,12 +42,23 @@ class LogPrinter {
     reader::LogFilter filter = query_.filter;
     VXS_TRY(start_at(head));
     auto watches = open_watches(head, filter, /*is_bounded=*/true);
-    const auto count =
-        VXS_TRY(walk(head, filter, style_.limit, watches.get(), !query_.only_watches));
+    auto count = VXS_TRY(walk(head, filter, style_.limit, watches.get(), !query_.only_watches));
+    std::string races_note;
+    if (unexamined_seq_ && (style_.limit == 0 || count < style_.limit)) {
+      races_note =
+          fmt::format("only overwrites were searched up to #{}; use --since to include other races",
+                      *unexamined_seq_);
+      reader::LogFilter older = query_.filter;
+      older.up_to_seq = std::exchange(unexamined_seq_, std::nullopt);
+      older.only_overwrites = true;
+      count += VXS_TRY(walk(head, older, style_.limit - std::min(style_.limit, count), nullptr,
+                            /*with_commits=*/true));
+    }
     VXS_TRY(print_pending());
     text_.finish();
     std::vector<std::string> notes;
     if (query_.notes) notes = VXS_TRY(query_.notes(filter, count == 0));
+    if (!races_note.empty()) notes.push_back(races_note);
     if (watches) add_watch_notes(*watches, notes);
     if (count == 0) {
       std::string message = query_.no_matches;
@@ -118,7 +132,11 @@ class LogPrinter {
     if (!query_.matches_watch) return nullptr;
     return std::make_unique<reader::WatchChanges>(
         repository_, head, range, query_.matches_watch,
-        is_bounded && !query_.only_watches && !query_.only_races);
+        is_bounded && !query_.only_watches && (!query_.only_races || bounds_races()));
+  }
+
+  [[nodiscard]] bool bounds_races() const {
+    return query_.only_races && !query_.has_start && !style_.follow && repository_.trusts_index();
   }
 
   void add_watch_notes(const reader::WatchChanges& watches, std::vector<std::string>& notes) {
@@ -185,14 +203,19 @@ class LogPrinter {
       return add(commit);
     };
     Result<void> status;
+    std::uint64_t examined = 0;
     if (with_commits) {
       VXS_TRY(reader::walk_log(repository_, head, filter, [&](const reader::HistoryCommit& commit) {
+        if (bounds_races() && !filter.only_overwrites && ++examined > kMaxExaminedForRaces) {
+          unexamined_seq_ = commit.message.newest_seq();
+          return false;
+        }
         status = visit(commit);
         return status && wants_more();
       }));
     }
     VXS_TRY(status);
-    VXS_TRY(add_watches_after(0));
+    VXS_TRY(add_watches_after(unexamined_seq_.value_or(0)));
     if (!wants_more()) filter.after_seq = last_seq;
     return count;
   }
@@ -274,15 +297,12 @@ class LogPrinter {
 
   Result<void> print(const reader::HistoryCommit& commit) {
     const auto race = VXS_TRY(lookups_->races.find(commit));
-    const bool has_patch =
-        style_.patch && (query_.patches_failed || !commit.is_failed_transaction());
     if (context_.json()) {
-      auto json = VXS_TRY(entry_json(commit, labels_, has_patch, race, lookups_->retries));
-      if (style_.patch && !has_patch) json["changes"] = Json::array();
+      auto json = VXS_TRY(entry_json(commit, labels_, style_.patch, race, lookups_->retries));
       context_.out.write(json_line("commit", std::move(json)));
     } else {
       VXS_TRY(text_.write(commit, race));
-      if (has_patch) VXS_TRY(print_patch(commit));
+      if (style_.patch) VXS_TRY(print_patch(commit));
     }
     context_.out.end_of_item();
     return {};
@@ -310,7 +330,8 @@ class LogPrinter {
   reader::VmLabels labels_;
   LogText text_;
   std::unique_ptr<Lookups> lookups_;
-  Seq followed_watch_seq_ = 0;  ///< --follow has handled the watches up to this record
+  std::optional<Seq> unexamined_seq_;  ///< where a bounded search for races has stopped
+  Seq followed_watch_seq_ = 0;         ///< --follow has handled the watches up to this record
   std::set<std::string> printed_notes_;
   std::vector<Pending> pending_;  ///< newest first
 };

@@ -28,8 +28,7 @@ struct LogQuery {
   /// If set, the log includes the watches that it accepts.
   reader::WatchChanges::Predicate matches_watch{};
   bool only_watches = false;
-  bool only_races = false;     ///< Only the entries with an overwrite or a race (reader/races.hh).
-  bool patches_failed = true;  ///< A patch also shows the changes that a transaction discarded.
+  bool only_races = false;  ///< Only the entries with an overwrite or a race (reader/races.hh).
   /// Optional. Returns remarks on the finished search, given its range and whether it found
   /// nothing.
   std::function<Result<std::vector<std::string>>(const reader::LogFilter&, bool is_empty)> notes{};

@@ -371,6 +371,12 @@ bool Selection::contains(std::string_view path, Seq seq) const {
 
 bool Selection::is_range_only() const noexcept { return matcher_->is_range_only(); }
 
+bool Selection::has_subject() const noexcept { return matcher_->has_subject(); }
+
+bool Selection::is_watches_only() const noexcept {
+  return matcher_->selects_watch_start.has_value();
+}
+
 bool Selection::has_start() const noexcept { return !matcher_->operands.since.empty(); }
 
 std::string_view Selection::root() const noexcept { return matcher_->nodes.root(); }
@@ -419,11 +425,10 @@ LogQuery Selection::query(std::string_view noun) const {
   return query;
 }
 
-LogQuery Selection::full_query(std::string_view noun, bool is_narrowed) const {
-  const bool only_watches = matcher_->selects_watch_start.has_value();
+LogQuery Selection::full_query(std::string_view noun) const {
+  const bool only_watches = is_watches_only();
   LogQuery full = query(only_watches ? "watches" : noun);
-  if (!matcher_->can_match_watches() || !(is_narrowed || only_watches || matcher_->has_subject()))
-    return full;
+  if (!matcher_->can_match_watches()) return full;
   full.matches_watch = std::bind_front(&Matcher::matches_watch, matcher_);
   full.only_watches = only_watches;
   if (!only_watches) full.filter.source = reader::LogSource::kAll;

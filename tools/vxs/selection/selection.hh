@@ -35,6 +35,10 @@ class Selection {
 
   /// Whether matches() accepts every commit.
   [[nodiscard]] bool is_range_only() const noexcept;
+  /// Whether the user gave a path, VM or client.
+  [[nodiscard]] bool has_subject() const noexcept;
+  /// Whether --op selects watches, so that no commit matches.
+  [[nodiscard]] bool is_watches_only() const noexcept;
   /// Whether the user gave the start of the range.
   [[nodiscard]] bool has_start() const noexcept;
   /// Returns a path that has all selected nodes at or below it.
@@ -45,9 +49,9 @@ class Selection {
   [[nodiscard]] std::string describe_empty(std::string_view noun) const;
   /// Returns this selection in the form that the printers take. `noun` is for describe_empty().
   [[nodiscard]] LogQuery query(std::string_view noun) const;
-  /// Like query(), but adds the failed transactions and watches if the selection names a path, VM
-  /// or client, or if the caller narrows it in another way.
-  [[nodiscard]] LogQuery full_query(std::string_view noun, bool is_narrowed = false) const;
+  /// Like query(), but adds the failed transactions and watches, unless --op or --value excludes
+  /// them.
+  [[nodiscard]] LogQuery full_query(std::string_view noun) const;
 
  private:
   class Matcher;

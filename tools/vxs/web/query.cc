@@ -25,7 +25,7 @@ constexpr std::array kEndpoints{
     Endpoint{.name = "why", .options = "since at", .operands = "vm device"},
     Endpoint{.name = "log",
              .options = "since until by vm op value limit",
-             .flags = "patch follow graph changes failed overwrites races transactions",
+             .flags = "patch follow graph failed overwrites races transactions",
              .operands = "path"},
     Endpoint{.name = "show", .operands = "commit"},
     Endpoint{.name = "ls", .options = "at depth", .operands = "path"},

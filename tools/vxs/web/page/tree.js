@@ -148,7 +148,7 @@ function NodePanel({ path, tree: { at, isFixed }, route }) {
     error,
     isComplete,
   } = useQuery('read', { at: at || 'now', path }, options);
-  const changes = useQuery('log', { path, changes: 1, until: at, limit: 20 }, options);
+  const changes = useQuery('log', { path, until: at, limit: 20 }, options);
   const last = changes.rows.find((row) => !row.refusal);
   const close = urlWith({ path: '' });
   if (error?.status === 400)

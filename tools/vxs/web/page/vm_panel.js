@@ -132,7 +132,7 @@ function findHealthyPeer(instances, instance) {
 function RecentChanges({ instance, vm, route }) {
   // Hide the toolstack's clean-up after a crash.
   const crash = instance.shutdown_reason === 'crash' && instance.shutdown_time;
-  const { rows } = useQuery('log', { vm, changes: 1, until: route.fields.at ?? crash, limit: 15 });
+  const { rows } = useQuery('log', { vm, until: route.fields.at ?? crash, limit: 15 });
   const [start, end] = [instance.start_time, instance.end_time ?? instance.as_of_time].map(
     parseTime,
   );
