@@ -17,3 +17,8 @@ vxs_add_test(races_same_name
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/same_name_test.py
   RUNS vxenstored vxs
   LABELS sanitize_long)
+
+vxs_add_test(races_plain
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/plain_test.py
+  RUNS vxenstored vxs
+  LABELS sanitize_long)

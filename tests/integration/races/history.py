@@ -63,7 +63,8 @@ class HistoryTest(unittest.TestCase):
         """`log` is the result of `log --graph`. Each name must select exactly its entries."""
         for field in ("author", "client"):
             for name in sorted({entry[field] for entry in log if entry["client"]}):
-                found = [entry for entry in self.vxs("log", "--graph", "--by", name) if entry["client"]]
+                found = [entry for entry in self.vxs("log", "--graph", "--by", name)
+                         if entry["schema"] == "commit/v1" and entry["client"]]
                 self.assertEqual(seqs(found), seqs(entry for entry in log if entry[field] == name), name)
 
     def check_revisions_are_accepted(self, log, entry):

@@ -5,9 +5,10 @@ import lzma
 import os
 import re
 import shlex
+import subprocess
 import unittest
 
-from history import COLUMNS, ROOT, HistoryTest, seqs
+from history import BUILD, COLUMNS, ENVIRONMENT, ROOT, HistoryTest, seqs
 
 RECORDINGS = ROOT / "tests/recordings/vxenstored"
 # A command in a console block, and its output.
@@ -62,6 +63,33 @@ class RecordingTest(HistoryTest):
             self.assertIn(entry["conflicts_with"]["seq"], range(entry["transaction"]["start_seq"] + 1, entry["seq"]))
             self.assertNotEqual(entry["conflicts_with"]["client"], entry["client"])
 
+    def test_retried_attempts_count_as_successful(self):
+        self.assertEqual({entry["has_succeeded"] for entry in self.vxs("log", "--failed")}, {True})
+
+    def test_filters_take_both_sides_of_a_race(self):
+        def selected(text):
+            return set(seqs(self.vxs("log", "--graph", *text.split())))
+
+        for first, second in (("web1", "web2"), ("web1 vif1", "db1 xvda"), ("--by xl", "--by balloond")):
+            self.assertTrue(selected(first) and selected(second))
+            self.assertEqual(selected(f"{first} {second}"), selected(first) | selected(second))
+        self.assertEqual(selected("web2 memory/target"), selected("web2:memory/target"))
+        self.assertLess(selected("web2:memory/target"), selected("**/memory/target"))
+        self.assertEqual(selected("--since 1h"), selected(""))
+
+    def test_the_recordings_raise_no_false_suspicion(self):
+        for path in sorted(RECORDINGS.parent.glob("*/*.xz")):
+            if path.parent == RECORDINGS:
+                self.load(path.name.split(".")[0])
+            else:
+                self.repository = self.directory / f"{path.parent.name}-{path.stem}.git"
+                subprocess.run([BUILD / "tools/vxs", "ingest", "--output", self.repository, "-"], env=ENVIRONMENT,
+                               input=lzma.decompress(path.read_bytes()), capture_output=True, check=True)
+            suspects = {entry["author"] for entry in self.vxs("log", "--races")
+                        for race in entry.get("races", []) if race["kind"] == "suspicion"}
+            # races.sh makes this script race with `xl mem-set`.
+            self.assertLessEqual(suspects, {"balloond"}, path)
+
     def test_printed_names_are_accepted_as_input(self):
         log = self.vxs("log", "--graph")
         self.check_authors_are_accepted(log)
@@ -77,7 +105,9 @@ class RecordingTest(HistoryTest):
 
     def test_an_empty_result_explains_a_misunderstood_argument(self):
         for command, hint in (("watches web1", "did you mean 'web1:'?"),
-                              ("show #138?", f"vxs -R {self.repository} watches --at 138"),
+                              ("log --by baloond", "no change by a client named 'baloond'"),
+                              ("log --by xl,balloond", "repeat --by"),
+                              ("log /local/domain/*/memory --op write", "append /**"),
                               ("log 214..201", "ends before it starts"),
                               ("log --since 1h --until 2h", "ends before it starts"),
                               ("log --overwrites --by cpu-limit", "--by selects only"),

@@ -103,11 +103,11 @@ TEST_F(TransactionOutputTest, EveryViewMentionsTheOverwrite) {
   EXPECT_THAT(vxs({"blame", "/owner"}).out, mentions);
   EXPECT_THAT(vxs({"diff", "3", "6"}).err, mentions) << "although the trees are equal";
   EXPECT_EQ(vxs({"diff", "3", "6", "/state"}).err, "");
-  EXPECT_EQ(vxs({"top", "conflicts"}).out, R"(CONFLICTS  OVERWRITES  PATH AND CLIENTS
-        0           1  /owner
-                         xl overwrote libvirtd in #6
-        1           0  /state
-                         xl lost to vif-bridge in #4
+  EXPECT_EQ(vxs({"top", "conflicts"}).out, R"(CONFLICTS  OVERWRITES  SUSPECTED  PATH AND CLIENTS
+        0           1          0  /owner
+                                    xl overwrote libvirtd in #6
+        1           0          0  /state
+                                    xl lost to vif-bridge in #4
 )");
 }
 

@@ -1,0 +1,153 @@
+"""Races outside transactions, and the log that shows them. See README.md."""
+
+import datetime
+import json
+import subprocess
+import sys
+import unittest
+
+from history import ENVIRONMENT, seqs
+from live_history import LiveHistoryTest
+
+# Sends each line as a request. With "tool", a new child process sends it, as in a shell script.
+SCRIPT = """
+import ctypes, os, sys
+from clients import PR_SET_NAME, Client
+address, name, mode = sys.argv[1:]
+ctypes.CDLL(None).prctl(PR_SET_NAME, name.encode(), 0, 0, 0)
+own = mode != "tool" and Client(address, name)
+for line in sys.stdin:
+    if own:
+        own.call(*line[:-1].split(" "))
+    elif os.fork() == 0:
+        Client(address, "xenstore-write").call(*line[:-1].split(" "))
+        os._exit(0)
+    else:
+        os.wait()
+    print(flush=True)
+"""
+
+
+def seconds_between(earlier, later):
+    times = [datetime.datetime.fromisoformat(entry["time"]) for entry in (earlier, later)]
+    return (times[1] - times[0]).total_seconds()
+
+
+def races(entry):
+    return [(race["kind"], race["seq"]) for race in entry["races"]]
+
+
+class PlainTest(LiveHistoryTest):
+    def script(self, name, mode="own"):
+        process = self.enterContext(subprocess.Popen(
+            [sys.executable, "-B", "-c", SCRIPT, self.directory / "socket", name, mode],
+            cwd=sys.path[0], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
+
+        def send(*lines):
+            for line in lines:
+                print(line, file=process.stdin, flush=True)
+                self.assertTrue(process.stdout.readline())
+        send("read /")
+        return send
+
+    def stop(self):
+        self.supervisor.terminate()
+        self.supervisor.wait()
+
+    def log(self, *arguments):
+        return [entry for entry in self.vxs("log", "--graph", *arguments) if "seq" in entry]
+
+    def transact(self, read, written, interfere=None):
+        options = {"transaction_id": int(self.client.call("start"))}
+        self.client.call("read", read, **options)
+        self.client.call("write", written, "1", **options)
+        if interfere:
+            interfere(f"write {read} {options['transaction_id']}")
+        self.assertEqual(self.client.call("end", "T", **options), "EAGAIN" if interfere else "OK")
+
+    def test_only_another_clients_value_raises_a_suspicion(self):
+        first, second = self.script("attach", "tool"), self.script("attach", "tool")
+        for value in range(8):
+            first(f"write /own {value}", f"write /own {value}", f"write /count {value}")
+            second(f"write /count {value}")
+            first(f"write /empty{value} ")
+            second(f"write /empty{value} 1")
+        first, second = self.script("a"), self.script("b")
+        for value in range(200):  # Spans several parts of the index.
+            first(f"write /count {value}")
+            second("perms /count n0", f"write /count {value}")
+        self.stop()
+        log = self.log("/count", "--op", "write") + self.log("/count", "--op", "create")
+        # The recorded times decide, so a slow machine cannot fail the test.
+        expected = {later["seq"]: [("suspicion", earlier["seq"])] for later, earlier in zip(log, log[1:])
+                    if seconds_between(earlier, later) <= 0.1}
+        self.assertTrue(expected)
+        for options in ([], ["--trust-index"]):
+            self.assertEqual({entry["seq"]: races(entry) for entry in self.log("--races", *options)}, expected)
+            [row] = self.vxs("top", "conflicts", *options)
+            self.assertEqual((row["path"], row["suspicion_count"]), ("/count", len(expected)))
+        self.assertIn("suspected race", self.screen("show", max(expected)))
+
+    def test_notes_on_a_stray_write_and_a_late_watch(self):
+        owner, other = self.script("owner"), self.script("other")
+        owner("mkdir /local/domain/1", "rm /local/domain/1")
+        other("write /local/domain/1/memory/target 5")
+        owner("write /ready 1")
+        other("watch /ready t")
+        self.stop()
+        watch, ready, stray, removal, _ = [entry for entry in self.log("--by", "owner", "--by", "other", "/")
+                                           if entry["op"] != "unwatch"]
+        self.assertIn("memory/target", stray["description"])
+        self.assertIn("memory/target", stray["subject"])
+        for entry, kind, cause in ((stray, "recreated", removal), (watch, "late_watch", ready)):
+            self.assertEqual(races(entry), [(kind, cause["seq"])] * (seconds_between(cause, entry) <= 5))
+            self.assertEqual(races(*self.vxs("show", entry["seq"])), races(entry))
+        self.assertEqual(self.vxs("top", "conflicts"), [])
+
+    def test_one_log_has_everything_in_order(self):
+        other = self.script("other")
+        other("watch /a t", "watch /ab t", "write /a/b/c 0", "write /a/b/in.valid 1")
+        self.transact("/plan", "/a/b/c", other)
+        other("unwatch /a t", "watch /a/b/c t", "unwatch /a/b/c t")
+        self.transact("/a/b", "/decision")
+        self.stop()
+        log = self.log("/a/b")
+        self.assertEqual([entry["op"] for entry in log[::-1]],
+                         "watch create refused write unwatch watch unwatch".split())
+        self.assertEqual(len(self.screen("log", "--oneline", "/a/b").splitlines()), len(log))
+        self.assertEqual([entry["op"] for entry in self.vxs("log", "/a/b")], ["refused", "create"])
+        self.assertNotIn("watch /", self.screen("log"))
+        for index, entry in enumerate(log):
+            self.assertEqual(self.log("/a/b", "-n", 2, "--until", entry["seq"]), log[index:index + 2])
+            self.assertEqual(self.log("/a/b", "--since", entry["time"], "--until", entry["time"]), [entry])
+        self.assertEqual([(entry["paths"], entry["has_succeeded"]) for entry in self.log("--transactions", "/a/b")],
+                         [(["/decision"], None), (["/a/b/c"], False)])
+
+    def test_a_bounded_search_reports_the_watches_that_it_skips(self):
+        for number in range(4000):
+            for op in ("watch", "write", "unwatch") if number % 100 == 0 else ("watch", "unwatch"):
+                self.client.call(op, f"/w/{number}", "t")
+            if number % 100 == 0:
+                self.client.take_events()
+        self.stop()
+        watches = self.log("--op", "watch")
+        self.assertEqual([entry["paths"] for entry in watches[::-1]], [[f"/w/{number}"] for number in range(4000)])
+        self.assertEqual([entry["op"] for entry in self.log("/w/100")], ["unwatch", "create", "watch"])
+        self.assertIn("were not searched", self.screen("log", "/w/1"))
+        self.assertEqual(seqs(self.log("/w/1", "--op", "watch")), [watches[-2]["seq"]])
+
+    def test_follow_prints_each_watch_once(self):
+        self.client.call("write", "/a", "0")
+        command = self.command("--state-dir", self.directory / "state", "--json", "log", "--graph", "-f", "/a")
+        del command[1:3]
+        follower = self.enterContext(subprocess.Popen(
+            command, env=ENVIRONMENT | {"XENSTORED_RUNDIR": self.directory}, stdout=subprocess.PIPE))
+        self.addCleanup(follower.kill)
+        self.assertEqual(json.loads(follower.stdout.readline())["op"], "create")
+        for op in ("watch", "write", "unwatch", "write"):
+            self.client.call(op, "/a", "t")
+            self.assertEqual(json.loads(follower.stdout.readline())["op"], op)
+
+
+if __name__ == "__main__":
+    unittest.main()
