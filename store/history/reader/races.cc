@@ -17,7 +17,6 @@
 #include "store/xen/place.hh"
 
 namespace vxs::store::reader {
-namespace {
 
 struct RacingClient {
   std::optional<DomId> domid;  // Absent for the daemon.
@@ -42,6 +41,51 @@ struct RacingClient {
            is_ring == other.is_ring && (is_ring || pid != 0 || connection == other.connection);
   }
 };
+
+/// One part of the index, decoded on demand. Commits are numbered from the newest.
+class DecodedPart {
+ public:
+  DecodedPart(IndexPart index, CommitIdLookup lookup)
+      : part(std::move(index)), id_of(std::move(lookup)) {}
+
+  const std::vector<IndexPart::Stamp>& stamps() {
+    if (stamps_.empty()) stamps_ = part.stamps();
+    return stamps_;
+  }
+
+  /// Returns the commits that have a key for exactly `path`, newest first.
+  const std::vector<std::uint32_t>& commits_of(const std::string& path) {
+    if (is_complete_ || commits_.contains(path)) return commits_[path];
+    // After this many searches, it is cheaper to decode all keys.
+    is_complete_ = commits_.size() > part.size() / 32;
+    if (is_complete_) commits_.clear();
+    const auto prune = [&](const CommitKey& key) -> std::optional<std::size_t> {
+      if (!key.is_node()) return 0;
+      if (is_complete_ || path.starts_with(key.text)) return std::nullopt;
+      const auto shared = std::ranges::mismatch(key.text, path).in1 - key.text.begin();
+      return static_cast<std::size_t>(shared) + 1;
+    };
+    const auto found =
+        part.find([&](const CommitKey& key) { return is_complete_ || key.text == path; }, prune);
+    std::vector<std::vector<std::uint32_t>*> lists;
+    lists.reserve(found.keys.size());
+    for (const std::string& key : found.keys) lists.push_back(&commits_[key.substr(1)]);
+    for (const auto& match : found.matches) lists[match.key]->push_back(match.commit);
+    return commits_[path];
+  }
+
+  void forget() { *this = DecodedPart(part, id_of); }
+
+  IndexPart part;
+  CommitIdLookup id_of;
+
+ private:
+  std::vector<IndexPart::Stamp> stamps_;
+  std::unordered_map<std::string, std::vector<std::uint32_t>> commits_;
+  bool is_complete_ = false;
+};
+
+namespace {
 
 /// Returns nullopt if the clock went back. A forged history may have any times.
 std::optional<std::int64_t> interval_within(std::int64_t from_us, std::int64_t to_us,
@@ -89,49 +133,6 @@ bool is_protocol_reply(const HistoryCommit& entry, const Race& race) {
   return has_driver && place.area == xen::Area::kDomain && place.subpath.starts_with("/control/");
 }
 
-/// One part of the index, decoded on demand. Commits are numbered from the newest.
-class NodeChanges {
- public:
-  NodeChanges(IndexPart index, CommitIdLookup lookup)
-      : part(std::move(index)), id_of(std::move(lookup)) {}
-
-  const std::vector<IndexPart::Stamp>& stamps() {
-    if (stamps_.empty()) stamps_ = part.stamps();
-    return stamps_;
-  }
-
-  /// Returns the commits that have a key for exactly `path`, newest first.
-  const std::vector<std::uint32_t>& commits_of(const std::string& path) {
-    if (is_complete_ || commits_.contains(path)) return commits_[path];
-    // After this many searches, it is cheaper to decode all keys.
-    is_complete_ = commits_.size() > part.size() / 32;
-    if (is_complete_) commits_.clear();
-    const auto prune = [&](const CommitKey& key) -> std::optional<std::size_t> {
-      if (!key.is_node()) return 0;
-      if (is_complete_ || path.starts_with(key.text)) return std::nullopt;
-      const auto shared = std::ranges::mismatch(key.text, path).in1 - key.text.begin();
-      return static_cast<std::size_t>(shared) + 1;
-    };
-    const auto found =
-        part.find([&](const CommitKey& key) { return is_complete_ || key.text == path; }, prune);
-    std::vector<std::vector<std::uint32_t>*> lists;
-    lists.reserve(found.keys.size());
-    for (const std::string& key : found.keys) lists.push_back(&commits_[key.substr(1)]);
-    for (const auto& match : found.matches) lists[match.key]->push_back(match.commit);
-    return commits_[path];
-  }
-
-  void forget() { *this = NodeChanges(part, id_of); }
-
-  IndexPart part;
-  CommitIdLookup id_of;
-
- private:
-  std::vector<IndexPart::Stamp> stamps_;
-  std::unordered_map<std::string, std::vector<std::uint32_t>> commits_;
-  bool is_complete_ = false;
-};
-
 /// The clients of a commit, as far as the index shows them. The numbers identify keys.
 struct IndexedClients {
   std::optional<std::uint32_t> domain, pid;
@@ -153,7 +154,7 @@ struct IndexedClients {
 };
 
 /// Marks the commits of `part` that may contain a suspicion.
-std::vector<bool> find_suspects(NodeChanges& changes, const KeyPredicate& accepts) {
+std::vector<bool> find_suspects(DecodedPart& changes, const KeyPredicate& accepts) {
   using enum CommitKey::Kind;
   const IndexPart& part = changes.part;
   std::vector<bool> suspects(part.size());
@@ -205,7 +206,7 @@ class RaceFinder::Index {
   explicit Index(const Repository& repository) : repository_(repository) {}
 
   /// Returns a part of `main`, or null after the oldest. The newest is number 0.
-  Result<NodeChanges*> part(std::size_t number) {
+  Result<DecodedPart*> part(std::size_t number) {
     if (head_.is_null()) head_ = VXS_TRY(repository_.main_head());
     if (number >= parts_.size() && (parts_.empty() || !parts_.back().part.parent().is_null())) {
       std::size_t count = 0;
@@ -276,13 +277,13 @@ class RaceFinder::Index {
     const auto is_recent = [&](std::int64_t time_us) {
       return interval_within(time_us, request.time_us, window_us).has_value();
     };
-    const auto is_later = [&](const NodeChanges& each) {
+    const auto is_later = [&](const DecodedPart& each) {
       return each.part.oldest_seq() >= request.seq;
     };
     auto number =
         static_cast<std::size_t>(std::ranges::partition_point(parts_, is_later) - parts_.begin());
     for (move_to(number);; ++number) {
-      NodeChanges* const changes = VXS_TRY(part(number));
+      DecodedPart* const changes = VXS_TRY(part(number));
       if (changes == nullptr) return {};
       if (is_later(*changes)) continue;
       const auto& stamps = changes->stamps();
@@ -299,7 +300,7 @@ class RaceFinder::Index {
 
   const Repository& repository_;
   ObjectId head_;
-  std::deque<NodeChanges> parts_;
+  std::deque<DecodedPart> parts_;
   std::size_t current_ = 0;
   std::vector<HistoryCommit> records_;
 };
@@ -364,7 +365,7 @@ Result<void> RaceFinder::walk_suspicions(
     return {};
   };
   for (std::size_t number = 0;; ++number) {
-    NodeChanges* const changes = VXS_TRY(index_->part(number));
+    DecodedPart* const changes = VXS_TRY(index_->part(number));
     if (changes == nullptr || changes->part.newest_seq() <= range.after_seq ||
         (range.since_us && changes->part.latest_time() < *range.since_us / kSecondUs))
       return {};

@@ -11,6 +11,7 @@
 #include "store/xen/device.hh"
 #include "store/xen/paths.hh"
 #include "store/xen/place.hh"
+#include "tools/vxs/commits/watch_matcher.hh"
 #include "tools/vxs/context/since.hh"
 
 namespace vxs::tools {
@@ -30,7 +31,8 @@ bool pattern_reaches(std::string_view pattern, std::string_view path) {
 }
 
 /// Whether `watch` is on an ancestor of the nodes that `pattern` selects, and is deep enough.
-bool watch_covers(const store::WatchEvent& watch, std::string_view pattern) {
+bool watch_is_above(const store::WatchEvent& watch, std::string_view pattern) {
+  if (!has_wildcard(pattern)) return watch_covers(watch, pattern);
   const auto level = [](std::string_view path) {
     return path == "/" ? 0 : std::ranges::count(path, '/');
   };
@@ -40,8 +42,7 @@ bool watch_covers(const store::WatchEvent& watch, std::string_view pattern) {
     pattern = pattern.substr(0, std::max<std::size_t>(any_depth, 1));
   const auto distance = level(pattern) - level(watch.path);
   return distance >= 0 && std::cmp_less_equal(distance, watch.depth.value_or(UINT32_MAX)) &&
-         protocol::is_special(pattern) == protocol::is_special(watch.path) &&
-         pattern_reaches(pattern, watch.path);
+         !protocol::is_special(watch.path) && pattern_reaches(pattern, watch.path);
 }
 
 /// Returns the deepest path that has all matches of `patterns` at or below it.
@@ -153,13 +154,13 @@ bool NodeFilter::selects_watch(const store::WatchEvent& watch, Seq seq) const {
     // Otherwise, the name of a device would count as a child of the domain path.
     return any_vm([&](const Vm& vm) {
       return vm.device.find('/') != std::string::npos && vm.exists_at(seq) &&
-             watch_covers(watch, vm.pattern);
+             watch_is_above(watch, vm.pattern);
     });
   }
   return may_contain_below(watch.path) &&
          std::ranges::any_of(paths_, [&](const ResolvedPath& pattern) {
            return pattern.vm.from_seq <= seq && seq <= pattern.vm.to_seq &&
-                  watch_covers(watch, pattern.path);
+                  watch_is_above(watch, pattern.path);
          });
 }
 

@@ -226,6 +226,11 @@ class Selection::Matcher {
   }
 
   void add_key_filters() {
+    if (nodes.root() != "/") {
+      filter.prune = [this](const store::CommitKey& key) {
+        return key.is_node() ? store::prune_outside(key, nodes.root()) : std::nullopt;
+      };
+    }
     if (!nodes.selects_all() || op_ != Op::kNone) {
       filter.key_filters.emplace_back([this](const store::CommitKey& key) {
         if (read_budget_ != 0 && key.kind == store::CommitKey::Kind::kTransaction) return true;

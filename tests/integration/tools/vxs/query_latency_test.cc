@@ -73,6 +73,9 @@ TEST_F(QueryLatencyTest, QueriesStayWithinCpuThreshold) {
   measure({"vms", "early"}, "early (dom2)");
   measure({"vms", "--orphans"}, "orphan (dom32000)");
   measure({"blame", "/tool/expired"}, "(missing)");
+  measure({"log", "--graph", "-n", "200", "/"}, "key");
+  measure({"log", "--transactions", "-n", "20", "early:"}, "early");
+  measure({"--json", "log", "--races", "-n", "200"}, "");
   measure({"log", "--failed", "-n", "20"}, "conflicts with");
   measure({"log", "--failed", "--until", middle, "-n", "20"}, "conflicts with");
   measure({"--json", "log", "--failed", "-n", "200"}, "conflicts_with");
