@@ -121,7 +121,8 @@ const queries = {
   'VMs at a revision': (i) => ['ls', { at: seq(i), path: '/local/domain', depth: 2 }],
   'current value of a node': () => ['read', { at: 'now', path: '/tool/seldom' }],
   'failed transactions': () => ['log', { failed: 1, limit: 200 }],
-  races: () => ['log', { races: 1, limit: 200 }],
+  overwrites: () => ['log', { overwrites: 1, limit: 200 }],
+  'recent races': () => ['log', { races: 1, since: Math.max(1, newestSeq - 4000), limit: 200 }],
   'open transactions': () => ['top', { grouping: 'transactions', limit: 50 }],
   'log with watches': (i) => ['log', { path: '/', graph: 1, until: seq(i), limit: 200 }],
   'log of a path': (i) => ['log', { path: `/local/domain/${3 + i}`, graph: 1, limit: 200 }],
@@ -151,7 +152,7 @@ test('each query completes within 100 ms', async () => {
       assert.ok(
         name === 'other hosts' ||
           error === undefined ||
-          (name === 'races' && error.startsWith('no ')),
+          (['overwrites', 'recent races'].includes(name) && error.startsWith('no ')),
         `${name}: ${error}`,
       );
       results.push(result);

@@ -205,7 +205,7 @@ test('an open transaction is listed, and then marked as never successful', async
   await see('.open-transactions', /stuckd.*open for .*2 requests, 1 write, last path \/stuck/);
   await xl.write('/stuck', 'first');
   assert.equal(await stuck.end(), 'EAGAIN');
-  await see('.races .race', /stuckd.*no successful retry/);
+  await see('.races .race', /stuckd.*never succeeded/);
   await see('.races .race', /retry succeeded.*\/pool\/count/);
   await page.locator('.open-transactions').waitFor({ state: 'detached' });
   await stuck.start();
@@ -314,4 +314,11 @@ test('search finds a node by its name, and opens a commit by its ID', async () =
   const [{ seq, commit }] = await query('log', '--overwrites');
   await load(`search?q=${commit.slice(0, 10)}`);
   await see('aside h2', `#${seq}`);
+});
+
+test('the list states where its search for suspicions ends, and can extend it', async () => {
+  for (let i = 0; i < 5000; ++i) await xl.write('/flood', i);
+  await load('transactions');
+  await page.getByText('Search the whole history').click();
+  await see('.race', /suspicion.*\/close/);
 });

@@ -5,6 +5,7 @@
 
 #include <array>
 #include <cstdlib>
+#include <filesystem>
 #include <string>
 #include <vector>
 
@@ -66,12 +67,19 @@ std::string default_listen_address(const CommonOptions& common, const Location& 
   return is_host ? location.runtime_dir + "/web.socket" : "127.0.0.1:0";
 }
 
+/// Returns the part of the URL that tells the page which kind of history it shows.
+const char* source_parameter(const CommonOptions& common) {
+  if (common.repository.empty()) return "";
+  std::error_code ignored;
+  return std::filesystem::is_regular_file(common.repository, ignored) ? "&copy=report" : "&copy=1";
+}
+
 void print_instructions(Context& context, const web::Listener& listener, const std::string& host,
                         const std::string& token) {
   const int port = listener.port == 0 ? kDefaultTunnelPort : listener.port;
   // The token goes in the URL fragment, which browsers do not send to the server.
   const std::string url = fmt::format("http://localhost:{}/#host={}{}&token={}", port, host,
-                                      context.common.repository.empty() ? "" : "&copy=1", token);
+                                      source_parameter(context.common), token);
   const passwd* const user = ::getpwuid(::geteuid());
   const std::string ssh =
       fmt::format("ssh -CN -L {}:{} {}@{}", port,

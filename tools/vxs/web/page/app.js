@@ -17,7 +17,7 @@ import { routeUrl, useRoute } from './route.js';
 import { SearchBox } from './search_box.js';
 import { parseTime } from './time.js';
 import { Timeline } from './timeline.js';
-import { Placeholder, StatusContext } from './widgets.js';
+import { NoteContext, Placeholder, StatusContext } from './widgets.js';
 
 const views = {
   __proto__: null, // The keys are looked up with untrusted input from the URL.
@@ -148,9 +148,11 @@ function App() {
       <${Overview} connection=${connection} status=${status} />
       ${note && html`<p class="note" role="status">${note}</p>`}
       <main class=${change ? 'has-change' : ''}>
-        <${ErrorBoundary} route=${route}>
-          <${View} route=${route} />
-          ${change && html`<${ChangePanel} name=${change} view=${view} />`}
+        <${NoteContext.Provider} value=${note}>
+          <${ErrorBoundary} route=${route}>
+            <${View} route=${route} />
+            ${change && html`<${ChangePanel} name=${change} view=${view} />`}
+          <//>
         <//>
       </main>
       ${showHelp && html`<${HelpDialog} close=${() => setShowHelp(false)} />`}

@@ -45,6 +45,8 @@ export function shareToken() {
 export const hostName = () => sessionStorage.getItem('host') ?? '';
 /// Returns true if the history comes from --repository rather than from the host's own daemon.
 export const isExternalRepository = () => Boolean(sessionStorage.getItem('copy'));
+/// Returns true if that history is a file from `vxs report`.
+export const isReport = () => sessionStorage.getItem('copy') === 'report';
 
 /// Guests control names and values. Invisible characters and bidirectional controls are escaped as
 /// in vxs: \n, \x1b, \u202e.
@@ -178,7 +180,11 @@ export function followHistory(onStatus) {
   async function listen(signal) {
     for (let retryDelay = 1000; !signal.aborted; retryDelay = Math.min(2 * retryDelay, 15_000)) {
       try {
-        for await (const row of streamRows('log', { follow: 1, graph: 1, limit: 1 }, signal)) {
+        for await (const row of streamRows(
+          'log',
+          { path: '/', follow: 1, graph: 1, limit: 1 },
+          signal,
+        )) {
           if (row.note === undefined) onStatus('live');
           retryDelay = 1000;
           scheduleRefresh();

@@ -2,6 +2,7 @@
 // recently or are still waiting.
 import {
   isExternalRepository,
+  isReport,
   streamRows,
   useHasPainted,
   usePeriodicRefresh,
@@ -66,6 +67,7 @@ function describeHealth(connection, status, problems) {
       'Reconnecting automatically. Check that vxs web and any SSH tunnel are still running',
     ];
   if (connection === 'connecting' || !status) return ['connecting', 'Connecting…', ''];
+  if (isReport()) return ['repository', 'Report', 'Showing a filtered part of a history'];
   if (isExternalRepository())
     return [
       'repository',

@@ -13,7 +13,15 @@ import {
 } from './races.js';
 import { routeUrl, urlWith } from './route.js';
 import { formatMicroseconds, formatTime, parseTime } from './time.js';
-import { classes, Command, Expired, formatCount, Permissions, Placeholder } from './widgets.js';
+import {
+  classes,
+  Command,
+  Expired,
+  formatCount,
+  Permissions,
+  Placeholder,
+  useMessage,
+} from './widgets.js';
 
 const maxListedWatches = 500;
 
@@ -235,6 +243,7 @@ function RegisteredWatches({ at, by, children }) {
     { at, by },
     { isImmutable: true, maxRows: maxListedWatches },
   );
+  const message = useMessage({ error, note });
   return html`
     <details class="watches" onToggle=${(event) => setOpen(event.target.open)}>
       <summary>${children}</summary>
@@ -243,7 +252,7 @@ function RegisteredWatches({ at, by, children }) {
         rows.length === 0 &&
         html`
           <${Placeholder} error=${error} isComplete=${isComplete}
-            emptyText=${error?.message ?? 'No watches.'} />
+            emptyText=${message || 'No watches.'} />
         `
       }
       <ul class="paths">
@@ -252,11 +261,12 @@ function RegisteredWatches({ at, by, children }) {
         )}
       </ul>
       <${Expired} ranges=${expired} />
+      ${rows.length > 0 && message && html`<p class="muted">${message}</p>`}
       ${
-        (note || rows.length === maxListedWatches) &&
+        rows.length === maxListedWatches &&
         html`
-          <p class="muted">${note ?? 'Truncated. This command lists all:'}</p>
-          ${!note && html`<${Command} name="watches" options=${{ at }} />`}
+          <p class="muted">Truncated. This command lists all:</p>
+          <${Command} name="watches" options=${{ at }} />
         `
       }
     </details>

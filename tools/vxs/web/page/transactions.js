@@ -1,14 +1,14 @@
 // The Transactions view: a chart of the changes around the selected one, and a list of the failed
 // attempts and races in the whole time range.
 import { OutcomeTag } from './changes.js';
-import { isExternalRepository, usePeriodicRefresh, useQuery } from './client.js';
+import { isExternalRepository, isReport, usePeriodicRefresh, useQuery } from './client.js';
 import { filterOf, Filters } from './filters.js';
 import { html, useEffect, useLayoutEffect, useRef, useState } from './preact.js';
 import { chainOf, collisionsOf, isAttempt, kindOf } from './races.js';
 import { navigate, urlWith } from './route.js';
 import { formatDateTime, formatMicroseconds, formatTime, parseTime } from './time.js';
 import { TransactionChart } from './transaction_chart.js';
-import { classes, Expired, formatCount, Placeholder } from './widgets.js';
+import { classes, Expired, formatCount, Placeholder, useMessage } from './widgets.js';
 
 const pageSize = 400;
 
@@ -78,12 +78,11 @@ function groupAttempts(rows) {
 }
 
 /// States whether the client finally succeeded. `last` is its newest attempt that was not applied.
-function Fate({ last }) {
-  const succeeded = kindOf(last) === 'unchanged' || last.has_succeeded;
+function Fate({ last: { has_succeeded: succeeded } }) {
   if (succeeded) return html`<b class="outcome-tag is-committed">✓ retry succeeded</b>${' '}`;
   return (
     succeeded === false &&
-    html`<b class="outcome-tag gave-up" title="Retries are inferred">no successful retry</b>${' '}`
+    html`<b class="outcome-tag gave-up" title="No successful retry was recorded">never succeeded</b>${' '}`
   );
 }
 
@@ -108,17 +107,53 @@ function Race({ attempts, route }) {
 }
 
 /// The messages of vxs are shown verbatim, because they state what was not recorded.
+function QueryState({ query: { error, note, isComplete } }) {
+  const message = useMessage({ error, note });
+  return (
+    (message || !isComplete) &&
+    html`
+      <${Placeholder} error=${error} isComplete=${isComplete}
+        emptyText=${message.replace(/^./, (c) => c.toUpperCase())} />
+    `
+  );
+}
+
+/// Suspicions and notes are not indexed, so only about this many records are searched at first.
+const recentRecords = 4000;
+
 function Races({ filter, route }) {
   const [limit, setLimit] = useState(200);
+  const [searchesAll, setSearchesAll] = useState(isReport() || Boolean(filter.since));
+  const newest = useQuery(
+    searchesAll ? null : 'log',
+    { ...filter, limit: 1 },
+    { isBackground: true },
+  );
+  const start = 1000 * Math.round(((newest.rows[0]?.seq ?? 0) - recentRecords) / 1000);
   const queries = [
     useQuery('log', { ...filter, failed: 1, limit }),
-    useQuery('log', { ...filter, races: 1, limit }),
+    useQuery('log', { ...filter, overwrites: 1, limit }),
+    useQuery(
+      searchesAll || newest.isComplete ? 'log' : null,
+      { ...filter, races: 1, since: start > 0 ? start : filter.since, limit },
+      { isBackground: true, keepsRows: true },
+    ),
   ];
+  // An overwrite is in two of the results, and its copies form one group.
   const groups = groupAttempts(queries.flatMap((query) => query.rows));
   const hasMore = queries.some((query) => query.rows.length >= limit);
   return html`
     <section class="races">
       <h2>Failed attempts and races <small>${groups.length}${hasMore && '+'}</small></h2>
+      ${
+        start > 0 &&
+        html`
+          <p class="placeholder">
+            Races outside transactions are listed only after #${start}.${' '}
+            <button onClick=${() => setSearchesAll(true)}>Search the whole history</button>
+          </p>
+        `
+      }
       ${groups.map(
         (attempts) => html`<${Race} key=${attempts[0].seq} attempts=${attempts} route=${route} />`,
       )}
@@ -126,14 +161,7 @@ function Races({ filter, route }) {
         hasMore &&
         html`<button class="more" onClick=${() => setLimit(3 * limit)}>Load more</button>`
       }
-      ${queries.map(
-        ({ error, note, isComplete }) =>
-          (error || note || !isComplete) &&
-          html`
-            <${Placeholder} error=${error} isComplete=${isComplete}
-              emptyText=${(error?.message ?? note)?.replace(/^./, (c) => c.toUpperCase())} />
-          `,
-      )}
+      ${queries.map((query) => html`<${QueryState} query=${query} />`)}
       <${Expired} ranges=${queries.flatMap((query) => query.expired)} />
     </section>
   `;

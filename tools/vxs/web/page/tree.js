@@ -1,7 +1,7 @@
 // The Tree view: browses the Xenstore tree at any revision, and highlights the nodes that differ
 // from another revision. A node's panel lists its changes.
 import { ChangeList, Steppers, useNewestChange } from './changes.js';
-import { isExternalRepository, useQuery } from './client.js';
+import { isExternalRepository, isReport, useQuery } from './client.js';
 import { html, useEffect, useMemo, useRef, useState } from './preact.js';
 import { navigate, routeUrl, urlWith, useDraftFields } from './route.js';
 import { formatDateTime, parseTime } from './time.js';
@@ -189,6 +189,7 @@ function NodePanel({ path, tree: { at, isFixed }, route }) {
         at &&
         node &&
         last?.seq &&
+        !isReport() &&
         html`
           <p class="muted">To preview restoring this subtree, run on the host:</p>
           <${Command} name="restore" options=${{ at: last.seq }} operands=${[node.path]}

@@ -6,6 +6,14 @@ import { explainPermissions, explainValue, isErrorValue } from './xen.js';
 
 /// The latest object from `vxs status`, or null until it has been loaded.
 export const StatusContext = createContext(null);
+/// The note on the history as a whole, which vxs repeats at the start of every message.
+export const NoteContext = createContext(null);
+
+/// Returns the note or error of a query, without the part that the top of the page shows.
+export function useMessage({ error, note }) {
+  const general = useContext(NoteContext) ?? '';
+  return (error?.message ?? note ?? '').replace(general, '').replace(/^\\n/, '');
+}
 
 export const formatCount = (count, noun) =>
   `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
@@ -30,10 +38,10 @@ export function Panel({ title, close, kind, tools, children }) {
 
 /// Shown instead of an empty result: the error, a loading message or `emptyText`.
 export function Placeholder({ error, isComplete, emptyText }) {
-  if (error && error.status !== 404) return html`<p class="placeholder error">${error.message}</p>`;
+  const reason = useMessage({ error });
+  if (error && error.status !== 404) return html`<p class="placeholder error">${reason}</p>`;
   if (!isComplete && !error) return html`<p class="placeholder">Loading…</p>`;
   // vxs explains why it found nothing, for example because the history has expired.
-  const reason = error?.message ?? '';
   const isNew = reason !== '' && reason.toLowerCase() !== emptyText?.toLowerCase();
   return html`<p class="placeholder">${emptyText}${isNew && html`<small>${reason}</small>`}</p>`;
 }
