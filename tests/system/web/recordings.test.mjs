@@ -339,3 +339,27 @@ testRecording('a device is interrupted by the failure of another', basic, async 
   await show('timeline?vm=vm02');
   await see('aside .device summary', 'xvda setup interrupted');
 });
+
+testRecording(
+  'a report is identified as one, and is unpacked only once',
+  'vxenstored/races.fast-export',
+  async ({ page, see, query }) => {
+    const file = `${dir}/report.tar.gz`;
+    await query('report', '-o', file);
+    const server = await startServer(['-R', file]);
+    try {
+      await writeFile(file, ''); // A query that opened the file again would fail.
+      await page.goto(server.address);
+      await see('.state', 'Report');
+      await see('.lane.vm');
+      await page.goto(`${server.origin}/#/transactions`);
+      await (await see('.race', 'conflict with')).click();
+      await see('aside .command code[title*="report.tar.gz show"]');
+      await see('body > .note', 'placeholders');
+      assert.equal(await page.getByText('this report covers').count(), 1);
+      await assertAccessible(page);
+    } finally {
+      await server.stop();
+    }
+  },
+);
