@@ -158,7 +158,7 @@ class PosixEnv final : public Env {
   }
 
   Result<std::string> read_file(const std::string& path) override {
-    const Descriptor fd(open_retrying(path, O_RDONLY));
+    const Descriptor fd(open_retrying(path, O_RDONLY | O_NONBLOCK));  // A FIFO reads as empty.
     if (!fd) return io_failure(errno, "open", path);
     struct stat info {};
     if (::fstat(fd.get(), &info) < 0) return io_failure(errno, "stat", path);

@@ -12,6 +12,12 @@ vxs_library(vxs_ingest
     ingest/trace_log.cc
   LINK vxs_history vxs_transactions)
 
+vxs_library(vxs_report_archive
+  SOURCES
+    archive/report_file.cc
+    archive/report_pack.cc
+  LINK vxs_history)
+
 vxs_library(vxs_tool
   SOURCES
     output/display.cc
@@ -21,7 +27,6 @@ vxs_library(vxs_tool
     output/output.cc
     output/pager.cc
     output/permission.cc
-    output/report_filter.cc
     context/context.cc
     context/daemon_state.cc
     context/ha_member.cc
@@ -83,7 +88,17 @@ vxs_library(vxs_tool
     web/query.cc
     web/server.cc
     web/xen_tables.cc
-  LINK vxs_client_query vxs_history vxs_transactions vxs_web_assets PkgConfig::libevent_extra)
+  LINK vxs_client_query vxs_history vxs_report_archive vxs_transactions vxs_web_assets
+    PkgConfig::libevent_extra)
+
+vxs_library(vxs_report
+  SOURCES
+    report/anonymiser.cc
+    report/history_filter.cc
+    report/message_filter.cc
+    report/scope.cc
+    report/tree_filter.cc
+  LINK vxs_tool)
 
 vxs_executable(vxs
   SOURCES
@@ -126,7 +141,7 @@ vxs_executable(vxs
     commands/web.cc
     commands/why.cc
     main.cc
-  LINK vxs_history_writer vxs_ingest vxs_migration vxs_tool)
+  LINK vxs_history_writer vxs_ingest vxs_migration vxs_report vxs_tool)
 set_target_properties(vxs PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tools)
 
 # commands/git.cc includes this script as a string, so that vxs also works without being installed.

@@ -56,6 +56,14 @@ Result<Repository> Repository::open(const std::string& path, Index index) {
     const bool is_other_file =
         (error == ENOENT || error == ENOTDIR) && ::access(path.c_str(), F_OK) == 0;
     const char* const reason = is_other_file ? "not a bare Git repository" : std::strerror(error);
+    if (error == ENOENT && std::string_view(part) == "/refs") {
+      return with_hint(
+          io_error(
+              fmt::format("cannot open the history repository {}: the directory refs is missing",
+                          path),
+              error),
+          "some archives omit empty directories; create " + path + "/refs");
+    }
     return with_hint(
         io_error(fmt::format("cannot open the history repository {}: {}", path, reason), error),
         result.env_->exists(path + "/.git/HEAD") ? "use " + path + "/.git" : "");
@@ -182,7 +190,15 @@ Result<std::string> Repository::object(const ObjectId& id, git_object_t type) co
     return io_error(fmt::format("{} in {} is a {}, not a {}", id.hex(), path_,
                                 type_name(git_odb_object_type(raw)), type_name(type)));
   }
-  return std::string(static_cast<const char*>(git_odb_object_data(raw)), git_odb_object_size(raw));
+  std::string bytes(static_cast<const char*>(git_odb_object_data(raw)), git_odb_object_size(raw));
+  // Only objects with forged IDs can form a cycle, which would make a walk endless.
+  const bool is_verified =
+      type == GIT_OBJECT_COMMIT || (type == GIT_OBJECT_TREE && (is_copy_ || !trusts_index()));
+  if (is_verified && ObjectHasher().hash(static_cast<ObjectType>(type), bytes) != id) {
+    return io_error(fmt::format("cannot read {} {} in {}: object hash mismatch", type_name(type),
+                                id.hex(), path_));
+  }
+  return bytes;
 }
 
 }  // namespace vxs::store::reader

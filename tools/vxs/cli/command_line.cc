@@ -34,7 +34,7 @@ void add_global_options(CLI::App& app, GlobalOptions& globals) {
   app.add_option("--config", common.config, "Read this vxenstored configuration file")
       ->type_name("FILE");
   app.add_option("-R,--repository", common.repository,
-                 "Read this history repository, such as a clone (default: "
+                 "Read this history repository, such as a clone, or a report file (default: "
                  "$VXS_REPOSITORY, or the daemon's)")
       ->type_name("DIR");
   app.add_flag("--trust-index", common.trust_index,

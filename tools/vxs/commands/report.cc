@@ -1,235 +1,275 @@
-// `vxs report`: collects diagnostics for a bug report, with secrets masked.
+// `vxs report`: writes a file that can be attached to a public bug report.
+#include <fcntl.h>
 #include <fmt/format.h>
+#include <sys/mman.h>
 #include <sys/utsname.h>
 
 #include <algorithm>
-#include <array>
-#include <chrono>
-#include <cstdio>
-#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "daemon/config/config.hh"
+#include "protocol/escape.hh"
+#include "store/base/memory_file.hh"
 #include "store/base/read_text.hh"
-#include "store/base/result.hh"
-#include "store/base/subprocess.hh"
+#include "store/base/replace_file.hh"
 #include "store/base/text.hh"
 #include "store/base/version.hh"
-#include "store/history/format/redaction.hh"
-#include "store/history/reader/change_log.hh"
-#include "store/history/reader/requests.hh"
-#include "store/history/reader/revision.hh"
+#include "tools/vxs/archive/report_file.hh"
+#include "tools/vxs/cli/command_line.hh"
 #include "tools/vxs/commands/commands.hh"
-#include "tools/vxs/commands/quota.hh"
-#include "tools/vxs/commands/status.hh"
-#include "tools/vxs/commands/vms.hh"
-#include "tools/vxs/commands/why.hh"
-#include "tools/vxs/commits/entry.hh"
-#include "tools/vxs/commits/entry_summary.hh"
-#include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/since.hh"
-#include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
-#include "tools/vxs/output/report_filter.hh"
+#include "tools/vxs/output/permission.hh"
+#include "tools/vxs/report/history_filter.hh"
 
 namespace vxs::tools {
 namespace {
 
 struct ReportOptions {
-  std::string vm;     ///< VM to diagnose, if any
-  std::string since;  ///< default: the most recent commits
-  bool values = false;
+  std::string vm, since, until, keep;
+  std::string output = "vxs-report.tar.gz";
 };
 
-constexpr std::uint64_t kMaxVms = 30;
-constexpr std::uint64_t kDefaultMaxCommits = 500;
-constexpr const char* kDaemonLogCommand =
-    "journalctl --no-pager --output=short-iso --lines=300 SYSLOG_IDENTIFIER=xenstored + "
-    "_SYSTEMD_UNIT=vxenstored.service _SYSTEMD_UNIT=vxenstored-replicate.service "
-    "_SYSTEMD_UNIT=vxenstored-ha.service _SYSTEMD_UNIT=vxenstored-archive.service 2>/dev/null";
-
-std::string first_line(const std::string& file) {
-  const std::string text = read_text(file).value_or("");
-  return text.substr(0, text.find('\n'));
-}
-
-/// Returns PRETTY_NAME from os-release(5) without its quotes, or "" if it is missing.
-std::string os_name() {
-  const std::string text = read_text("/etc/os-release").value_or("");
-  for (std::string_view name : split_lines(text)) {
-    if (!consume_prefix(name, "PRETTY_NAME=")) continue;
-    const bool is_quoted = name.starts_with('"') || name.starts_with('\'');
-    return std::string(is_quoted ? name.substr(1, name.size() - 2) : name);
+Result<KeptData> parse_kept_data(std::string_view text) {
+  KeptData kept;
+  for (const std::string_view item : split_nonempty(text, ',')) {
+    if (item == "errors") {
+      kept.errors = true;
+    } else if (item == "vm-names") {
+      kept.vm_names = true;
+    } else if (item == "programs") {
+      kept.programs = true;
+    } else if (item.starts_with('/')) {
+      std::string path = VXS_TRY(canonical_path(item));
+      kept.subtrees.push_back(std::move(path));
+    } else {
+      return invalid(fmt::format(
+          "invalid value '{}' for --keep: expected errors, vm-names, programs or an absolute path",
+          item));
+    }
   }
-  return {};
+  return kept;
 }
 
-std::vector<std::pair<std::string, std::string>> host_details() {
+/// Runs another vxs command in this process, and returns its output and its diagnostics.
+Result<std::pair<std::string, std::string>> capture_command(const std::string& line,
+                                                            CommonOptions common,
+                                                            const std::string& unpacked = "") {
+  const auto views = split_words(line);
+  const std::vector<std::string> words(views.begin(), views.end());
+  std::vector<const char*> argv{"vxs", "--utc"};
+  for (const std::string& word : words) argv.push_back(word.c_str());
+  int exit_code = kExitOk;
+  const auto invocation =
+      parse_command_line(all_commands(), static_cast<int>(argv.size()), argv.data(), exit_code);
+  if (!invocation) return io_error("cannot run 'vxs " + line + "'");
+  common.json = invocation->common.json;
+  const Descriptor output(::memfd_create("output", MFD_CLOEXEC)),
+      errors(::memfd_create("errors", MFD_CLOEXEC));
+  const Descriptor terminal(::fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0));
+  if (!output || !errors || !terminal || ::dup2(errors.get(), STDERR_FILENO) < 0)
+    return os_error("cannot capture the output of a command", errno);
+  Output out(ColourMode::kNever, output.get());
+  Source source(common, kReadsHistory);
+  source.use_unpacked_report(unpacked);
+  Context context{common, out, source};
+  exit_code = invocation->command.action(context);
+  out.flush();
+  ::dup2(terminal.get(), STDERR_FILENO);
+  // Such an error may name local files.
+  return std::pair(read_memory_file(output.get()), exit_code == kExitUnavailable
+                                                       ? "The command failed.\n"
+                                                       : read_memory_file(errors.get()));
+}
+
+/// Drops the suffix of a version, which a site can choose.
+std::string numeric_version(const std::string& text) {
+  return text.substr(0, text.find_first_not_of("0123456789."));
+}
+
+/// Lists versions, the kinds of problems and the daemon's counters, but none of its texts.
+Result<std::string> describe_report_host(const CommonOptions& common) {
   utsname host{};
-  uname(&host);
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  const std::string xen = "/sys/hypervisor/version/";
-  std::string version = first_line(xen + "major");
-  if (!version.empty()) version += '.' + first_line(xen + "minor") + first_line(xen + "extra");
-  return {{"vxs", std::string(vxs::version())},
-          {"time", reader::format_utc_time(
-                       std::chrono::duration_cast<std::chrono::microseconds>(now).count())},
-          {"system", os_name()},
-          {"kernel", fmt::format("{} {} {}", host.sysname, host.release, host.machine)},
-          {"xen", version.empty() ? "none" : version},
-          {"boot", current_boot_id()}};
-}
-
-/// Converts the labelled strings of host_details() to the fields of a "report_host" object.
-Json host_json(const Json& details) {
-  const auto field = [&](const char* label) {
-    const std::string text = details.at(label);
-    return text == "none" ? Json() : or_null(text);
+  ::uname(&host);
+  const auto xen = [](const std::string& part) {
+    return numeric_version(read_text("/sys/hypervisor/version/" + part).value_or(""));
   };
-  return {{"vxs_version", field("vxs")},   {"time", field("time")},
-          {"os_release", field("system")}, {"kernel", field("kernel")},
-          {"xen_version", field("xen")},   {"boot_id", field("boot")}};
-}
-
-/// Returns true if the node's value only describes the interaction of drivers and the toolstack,
-/// and so contains no private data.
-bool is_safe_to_show(std::string_view path) {
-  constexpr std::array<std::string_view, 11> kNames{
-      "state",       "online",  "hotplug-status", "hotplug-error", "error",   "frontend",
-      "frontend-id", "backend", "backend-id",     "domid",         "shutdown"};
-  return std::ranges::find(kNames, path.substr(path.rfind('/') + 1)) != kNames.end();
-}
-
-class Report {
- public:
-  Report(Context& context, const ReportOptions& options) : context_(context), options_(options) {}
-
-  /// Describes this host, which need not be related to a history that --repository selects.
-  void write_host() {
-    begin_section("host");
-    Json json;
-    for (const auto& [key, value] : host_details()) {
-      json[key] = value;
-      if (!context_.json()) context_.out.write(fmt::format("{:<8} {}\n", key + ':', value));
+  std::string text = fmt::format(
+      "\n=== Host\nkernel: {} {}\nxen: {}\n", numeric_version(host.release), host.machine,
+      xen("major").empty() ? "none" : xen("major") + '.' + xen("minor") + xen("extra"));
+  const auto captured = VXS_TRY(capture_command("--json status", common));
+  Json status = Json::parse(captured.first, nullptr, false);
+  if (!status.is_object()) return text + "status: unavailable\n";
+  for (const Json& problem : status["problems"])
+    text += fmt::format("problem: {}\n", problem.value("name", ""));
+  if (status["daemon"].is_null()) text += "daemon: unavailable\n";
+  for (const char* const section : {"daemon", "replication", "ha_store"}) {
+    for (const auto& field : status[section].items()) {
+      const Json& value = field.value();
+      if (field.key() == "version" && value.is_string())
+        text += fmt::format("{}.version: {}\n", section, numeric_version(value.get<std::string>()));
+      if (value.is_number() || value.is_boolean())
+        text += fmt::format("{}.{}: {}\n", section, field.key(), value.dump());
     }
-    if (context_.json()) context_.out.write(json_line("report_host", host_json(json)));
   }
+  return text;
+}
 
-  void write() {
+class ReportWriter {
+ public:
+  ReportWriter(Context& context, const ReportOptions& options, KeptData kept)
+      : context_(context),
+        options_(options),
+        // A history has secrets if it was written with `redact-secrets` disabled.
+        anonymiser_(std::move(kept), store::Redaction(config::Config().redaction_rules())) {}
+
+  Result<void> run() {
+    VXS_TRY(check_replaceable(options_.output));
     const bool describes_host = context_.common.repository.empty();
-    if (describes_host) write_host();
-    begin_section("vxs status --all");
-    (void)run(context_, StatusOptions{.all = true});
-    if (describes_host) {
-      begin_section("vxs quota");
-      (void)run(context_, QuotaOptions{});
+    if (const auto read = read_history(); !read) {
+      // A fault of the history is itself worth reporting.
+      const Error::Kind kind = read.error().kind;
+      const bool is_fault =
+          !has_commits_ || kind == Error::Kind::kIo || kind == Error::Kind::kDamaged;
+      if (!describes_host || !is_fault || is_permission_error(read.error())) return read;
+      print_warning("the report has no history", read.error());
     }
-    begin_section(options_.vm.empty() ? "vxs why" : "vxs why " + options_.vm);
-    WhyOptions why;
-    why.vm = options_.vm;
-    (void)run(context_, why);
-    begin_section("vxs vms");
-    VmsOptions vms;
-    vms.limit = kMaxVms;
-    (void)run(context_, vms);
-    begin_section(options_.values ? "vxs log -p" : "vxs log -p (most values hidden)");
-    if (const auto result = write_log(); !result) (void)report(context_, result.error());
-    if (!describes_host) return;
-    begin_section("daemon log");
-    write_daemon_log();
+    std::string summary =
+        fmt::format("Xenstore report, written by vxs {}. Times are in UTC.\nIt covers {}.\n",
+                    version(), filtered_.coverage);
+    if (!filtered_.history.main.is_null()) summary += VXS_TRY(summarise_history());
+    if (describes_host) summary += VXS_TRY(describe_report_host(context_.common));
+    const std::string file = VXS_TRY(format_report_file(summary, filtered_.history));
+    if (options_.output == "-") {
+      context_.out.write_raw(file);
+    } else {
+      if (const auto written = replace_file(options_.output, file, 0600); !written)
+        return os_error("cannot write", options_.output, written.error());
+      print_result(file.size());
+    }
+    context_.out.flush();
+    if (!context_.json()) print_key();
+    return {};
   }
 
  private:
-  void begin_section(const std::string& title) {
+  Result<void> read_history() {
+    bool is_current = false;
+    const auto repository = VXS_TRY(open_history(context_, &is_current));
+    VXS_TRY(repository.main_head());
+    has_commits_ = true;
+    const auto investigator =
+        VXS_TRY(Investigator::open(context_.common, repository, is_current, options_.until));
+    reader::LogFilter range;
+    VXS_TRY(set_range(repository, options_.since, options_.until, range));
+    std::optional<Instance> vm;
+    if (!options_.vm.empty()) {
+      vm = VXS_TRY(investigator.find(options_.vm));
+      (void)anonymiser_.vm_name(vm->diagnosis.vm.name);  // It gets the first number.
+      vm_operand_ = fmt::format("dom{}", vm->diagnosis.vm.domid);
+      if (vm->end_seq != ~Seq{0}) vm_operand_ += fmt::format("@{}", vm->commits.front().seq);
+    }
+    const ReportScope scope =
+        VXS_TRY(select_report_scope(repository, investigator, vm ? &*vm : nullptr, range));
+    if (scope.is_limited) {
+      print_error(
+          fmt::format("warning: the report has only the newest {} commits; choose the period with "
+                      "--since and --until",
+                      kDefaultReportCommits));
+    }
+    filtered_ = VXS_TRY(filter_history(repository, scope, anonymiser_));
+    return {};
+  }
+
+  /// The commands read only the filtered history, so they cannot reveal anything else.
+  Result<std::string> summarise_history() {
+    const auto unpacked = UnpackedReport::create(filtered_.history);
+    if (!unpacked) return with_context("cannot write the report", unpacked.error());
+    CommonOptions common;
+    common.repository = "REPORT";
+    common.subjects = context_.common.subjects;
+    std::string text =
+        "Words such as vm-1, node-2, program-3 and withheld-4 are placeholders, and so are all "
+        "UUIDs.\n"
+        "Open it with 'vxs -R REPORT log' or 'vxs -R REPORT web', where REPORT is the archive.\n";
+    const std::vector<std::string> commands{"why " + vm_operand_, "vms -n 30", "top conflicts",
+                                            "log --failed -n 50",
+                                            "log --graph -n 200 " + vm_operand_};
+    for (const std::string& command : commands) {
+      const auto captured = VXS_TRY(capture_command(command, common, (*unpacked)->path()));
+      text += fmt::format("\n=== vxs {}\n{}", trim(command), captured.first);
+      for (const std::string_view line : split_lines(captured.second)) {
+        const auto has = [line](const std::string& part) {
+          return line.find(part) != std::string_view::npos;
+        };
+        if (!has(filtered_.coverage) && !has((*unpacked)->path())) text.append(line) += '\n';
+      }
+    }
+    text += "\n=== Text that --keep has added\n";
+    for (const std::string& kept : anonymiser_.extra_texts())
+      text += protocol::escaped(kept) + '\n';
+    if (anonymiser_.extra_texts().empty()) text += "None.\n";
+    return text;
+  }
+
+  void print_result(std::size_t bytes) {
     if (context_.json()) {
-      context_.out.write(json_line("report_section", {{"title", title}}));
-    } else {
-      context_.out.write(std::exchange(is_first_section_, false) ? "" : "\n");
-      context_.out.write(Colour::kBold, "=== " + title);
-      context_.out.write("\n");
+      Json key = Json::array();
+      for (const char* const kind : {"vm", "program", "node"}) {
+        for (const auto& [placeholder, original] : anonymiser_.key(kind))
+          key.push_back({{"placeholder", placeholder}, {"original", protocol::escaped(original)}});
+      }
+      return context_.out.write(json_line("report", {{"file", options_.output},
+                                                     {"size_bytes", bytes},
+                                                     {"coverage", filtered_.coverage},
+                                                     {"placeholders", key}}));
     }
+    const std::string file = shell_word(options_.output);
+    context_.out.write(fmt::format(
+        "Wrote {0} ({1} KiB).\nIt covers {2}.\n"
+        "Kept: times, domain and process IDs, permissions, and Xen's own names and states.\n"
+        "{3}\nReview it before you attach it:\n    tar -xOf {0} {4}\n",
+        file, (bytes + 1023) / 1024, filtered_.coverage,
+        options_.keep.empty()
+            ? "Other text is withheld; '--keep errors' adds the messages of scripts and drivers."
+            : "The summary lists the text that --keep has added.",
+        kReportSummary));
+    if (!filtered_.history.main.is_null())
+      context_.out.write(fmt::format("    vxs -R {} log -p\n", file));
   }
 
-  Result<void> write_log() {
-    const auto repository = VXS_TRY(open_history(context_));
-    const auto head = VXS_TRY(repository.main_head());
-    reader::LogFilter filter;
-    VXS_TRY(set_range(repository, options_.since, "", filter));
-    reader::VmLabels labels(repository);
-    std::uint64_t commits = 0;
-    return reader::walk_log(repository, head, filter, [&](const auto& commit) {
-      write_commit(commit, labels);
-      return !options_.since.empty() || ++commits < kDefaultMaxCommits;
-    });
-  }
-
-  void write_commit(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
-    Json requests = Json::array();
-    for (const auto& [key, name, text] : commit.trailers()) {
-      using enum store::TrailerKey;
-      if (key == kRequest) requests.push_back(hide_value(text));
-      if (key == kDomainEvent || key == kConflictsWith || key == kOverwrote)
-        requests.push_back(fmt::format("{}: {}", name, text));
+  /// Uses standard error, because a user may attach the redirected output too.
+  void print_key() {
+    constexpr std::size_t kMaxPerKind = 10;
+    std::string text;
+    for (const char* const kind : {"vm", "program", "node"}) {
+      auto key = anonymiser_.key(kind);
+      key.resize(std::min(key.size(), kMaxPerKind));
+      for (const auto& [placeholder, original] : key)
+        text += fmt::format("\n    {:<11} {}", placeholder, protocol::escaped(original));
     }
-    const std::string author = commit_author(commit, labels);
-    if (context_.json()) {
-      context_.out.write(
-          json_line("report_commit", {{"seq", commit.seq()},
-                                      {"time", reader::format_utc_time(commit.time_us)},
-                                      {"author", author},
-                                      {"details", std::move(requests)}}));
-      return;
-    }
-    context_.out.write(
-        fmt::format("#{}  {}  {}\n", commit.seq(), format_timestamp_ms(commit.time_us), author));
-    for (const auto& request : requests) {
-      context_.out.write("    " + request.get<std::string>() + "\n");
-    }
-  }
-
-  /// Returns a Request trailer with its value replaced by "(hidden)", unless the value may be
-  /// shown.
-  [[nodiscard]] std::string hide_value(const std::string& request) const {
-    auto fields = store::RequestTrailer::parse(request);
-    const std::string_view path = fields.path;
-    if (fields.value.empty() || fields.op() == store::Op::kPerms || !path.starts_with('/'))
-      return request;
-    if ((options_.values || is_safe_to_show(path)) && !secrets_.hides(path, fields.value))
-      return request;
-    fields.value = "(hidden)";
-    return fields.format();
-  }
-
-  void write_daemon_log() {
-    const auto log = capture_output({.arguments = {"/bin/sh", "-c", kDaemonLogCommand}});
-    if (!log) return;
-    for (const std::string_view line : split_lines(log->text)) {
-      context_.out.write(context_.json() ? json_line("report_log", {{"line", line}})
-                                         : fmt::format("{}\n", line));
-    }
+    if (!text.empty())
+      print_error("note: these names are not in the file (--json lists all):" + text);
   }
 
   Context& context_;
   const ReportOptions& options_;
-  /// The history contains these secrets if it was written with `redact-secrets` disabled.
-  const store::Redaction secrets_{config::Config().redaction_rules()};
-  bool is_first_section_ = true;
+  Anonymiser anonymiser_;
+  FilteredHistory filtered_{.coverage = "no history, because none could be read"};
+  std::string vm_operand_;
+  bool has_commits_ = false;
 };
 
 int run(Context& context, const ReportOptions& options) {
-  if (!context.common.repository.empty()) {
-    const auto repository = open_repository(context.common.repository);
-    if (!repository) return report(context, repository.error());
-  }
-  context.out.filter_lines([is_json = context.json()](std::string_view line) {
-    return filter_report_line(line, is_json);
+  if (options.output == "-" && (context.json() || context.out.is_terminal()))
+    return report(context, invalid("cannot write the report to a terminal or as JSON"));
+  const auto written = parse_kept_data(options.keep).and_then([&](KeptData kept) {
+    return ReportWriter(context, options, std::move(kept)).run();
   });
-  Report(context, options).write();
-  context.out.flush();
-  return kExitOk;
+  return written ? kExitOk : report(context, written.error());
 }
 
 }  // namespace
@@ -237,22 +277,27 @@ int run(Context& context, const ReportOptions& options) {
 Command report_command() {
   Command command(
       "report",
-      "Collect diagnostics for a bug report\n\n"
-      "Prints host details, status, quotas, recent VMs, recent changes and the daemon's log. Most "
-      "values are hidden, but VM names, paths and command names are included. Review the report "
-      "before you share it.");
+      "Write a file to attach to a public bug report\n\n"
+      "The file has a summary and a small history, which 'vxs -R FILE' opens. Names and values "
+      "become placeholders, except for those that Xen defines, such as device states.");
   ReportOptions& options = command.runs<ReportOptions>(run);
-  command.add("VM", &options.vm, "Include the output of 'vxs why' for this VM");
+  command.add("VM", &options.vm, "Cover only this VM and the changes that collided with it");
   command
       .add("--since", &options.since,
-           "Include all changes after this revision (default: the last 500 commits)")
+           "Start after this revision (default: the VM's creation; at most 10000 commits)")
       .takes("REV");
-  command.add("--values", &options.values,
-              "Print all values; credentials and known secrets stay masked");
-  command.use_pager();
+  command.add("--until", &options.until, "End at this revision").takes("REV");
+  command
+      .add("--keep", &options.keep,
+           "Also keep errors, vm-names, programs or the subtree /PATH; separate them with commas")
+      .takes("LIST");
+  command
+      .add("-o,--output", &options.output,
+           "Write this file (default: vxs-report.tar.gz; -: standard output)")
+      .takes("FILE");
   command.declare(kReadsHistory);
-  command.examples = {"vxs report web1 > report.txt",
-                      "vxs report --since 1h --values > report.txt"};
+  command.examples = {"vxs report web1",
+                      "vxs report --since 1h --keep errors,/tool/agent -o race.tar.gz"};
   return command;
 }
 

@@ -347,7 +347,7 @@ Result<void> write_history_summary(Context& context, const reader::Repository& r
   };
   const char* const kind = is_live ? "being recorded" : "a copy";
   row("history",
-      fmt::format("{} in {}", source.is_ingested() ? "ingested" : kind, history.repository));
+      fmt::format("{} in {}", source.is_ingested() ? "ingested" : kind, context.common.repository));
   row("first change", describe(oldest.seq, oldest.time_us) +
                           (oldest.is_boundary ? "; older history is missing" : ""));
   row("last change", describe(history.seq, history.time_us));

@@ -96,6 +96,7 @@ int run(Context& context, const WebOptions& options) {
   if (!host) return report(context, host.error());
   // A query that is still connecting to a hung daemon has changed this variable (open_store.cc).
   ::setenv("XENSTORED_PATH", location->socket.c_str(), 1);
+  ::setenv(kUnpackedReportVariable, location->history_dir.c_str(), 1);
   const std::string listen_address =
       options.listen.empty() ? default_listen_address(context.common, *location) : options.listen;
   auto listener = web::listen_on(listen_address);

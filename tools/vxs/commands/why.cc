@@ -13,6 +13,7 @@
 
 #include "store/base/plural.hh"
 #include "store/base/time_text.hh"
+#include "store/history/format/report_marks.hh"
 #include "store/xen/device.hh"
 #include "tools/vxs/cli/shared_options.hh"
 #include "tools/vxs/commands/commands.hh"
@@ -134,6 +135,11 @@ class HostOverview {
     const auto dom0 = VXS_TRY(investigator_.find_dom0_with_devices());
     const auto has_device = [](const diagnosis::Finding& found) { return !found.device.empty(); };
     if (dom0 && std::ranges::any_of(dom0->diagnosis.findings, has_device)) add(*dom0);
+    if (problems_.empty() && store::is_vm_report(head.message.boot_id)) {
+      return not_found(fmt::format(
+          "cannot diagnose the host: the report shows {} and no failure, but omits the others",
+          plural(vm_count_, "VM")));
+    }
     if (problems_.empty() && head.source().is_excerpt()) {
       return not_found(
           fmt::format("cannot diagnose the host: the input shows {} and no failure, but it is "

@@ -9,6 +9,7 @@
 #include "protocol/path.hh"
 #include "store/base/error_text.hh"
 #include "store/base/result.hh"
+#include "store/history/format/report_marks.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/timeline.hh"
 #include "store/xen/paths.hh"
@@ -73,6 +74,16 @@ bool is_foreign_repository(const reader::Repository& repository) {
   return meta && meta->empty();
 }
 
+/// Returns the limits of a report as a clause, or "" for any other history.
+std::string describe_report(const reader::Repository& repository) {
+  const auto head = repository.main_head().and_then(
+      [&](const store::ObjectId& id) { return reader::read_commit(repository, id); });
+  if (!head || !store::is_report(head->message.boot_id)) return {};
+  const bool has_coverage = head->message.marker == store::kReportEndMarker;
+  return fmt::format("this report covers {}; most names and values are placeholders",
+                     has_coverage ? head->message.reason : "part of a history");
+}
+
 }  // namespace
 
 Result<reader::Repository> open_repository(const std::string& path,
@@ -90,14 +101,8 @@ Result<reader::Repository> open_repository(const std::string& path,
                      kHint);
   }
   std::error_code ignored;
-  const auto type = std::filesystem::status(path, ignored).type();
-  if (type == std::filesystem::file_type::not_found) {
+  if (std::filesystem::status(path, ignored).type() == std::filesystem::file_type::not_found)
     repository.error().hint = kHint;
-  } else if (type == std::filesystem::file_type::regular) {
-    repository.error().hint =
-        "create a history from a log or dump with 'vxs ingest FILE', or from a bundle with "
-        "'git clone --mirror FILE'";
-  }
   return repository;
 }
 
@@ -118,8 +123,7 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
     is_synced = *result;
     is_copy = !*result && (!location.is_own_history || !context.common.state_dir.empty());
   }
-  // Rehashing every object is too slow for a walk over 100,000 commits. `vxs fsck` verifies the
-  // hashes.
+  // libgit2's SHA-1 is too slow for a walk over 100,000 commits. See Repository::object().
   git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0);
   // Consecutive commits share nearly all their objects, but libgit2 does not cache blobs by
   // default.
@@ -138,6 +142,8 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   if (repository && !is_synced) repository->set_end_reporter(note_history_end);
   if (is_current != nullptr) *is_current = is_synced;
   if (!repository) return repository;
+  if (const std::string limits = is_synced ? "" : describe_report(*repository); !limits.empty())
+    print_error("note: " + limits);
   repository->set_gap_reporter(
       [context, noted = std::set<Seq>()](const reader::MissingRange& gap) mutable {
         if (!noted.insert(gap.last_seq).second) return;
@@ -155,6 +161,8 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
 Result<reader::Repository> open_history_for_update(const Context& context) {
   auto repository = open_history(context);
   if (!repository) return repository;
+  if (!describe_report(*repository).empty())
+    return rejected("cannot use a report: this command makes changes");
   repository->set_ambiguity_handler([](const reader::TimePosition& position) -> Result<void> {
     return rejected("cannot select a revision: " + position.describe_ambiguity(),
                     "give a sequence number instead of the time");

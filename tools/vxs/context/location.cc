@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <filesystem>
 #include <optional>
 #include <string_view>
@@ -20,6 +21,7 @@
 #include "store/base/read_text.hh"
 #include "store/base/text.hh"
 #include "store/history/format/expiry.hh"
+#include "tools/vxs/archive/report_file.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/output/errors.hh"
@@ -91,6 +93,25 @@ Result<config::Config> read_configuration(const CommonOptions& common, InvalidFi
   return config;
 }
 
+/// Fails if a copy has a file that could block a reader, libgit2 or Git, or supply endless data.
+Result<void> check_plain_files(const std::string& repository) {
+  namespace fs = std::filesystem;
+  std::error_code error, ignored;  // The daemon may delete files, and readers report other errors.
+  if (!fs::exists(repository + "/objects", ignored)) return {};
+  for (fs::recursive_directory_iterator entry(repository,
+                                              fs::directory_options::skip_permission_denied, error);
+       !error && entry != fs::end(entry); entry.increment(error)) {
+    const bool is_plain = !entry->is_symlink(ignored) && !entry->is_other(ignored);
+    // find_daemon_socket() accepts any file, and hooks are never read.
+    if (is_plain || entry->path() == fs::path(repository) / "vxenstored/socket" ||
+        entry->path().parent_path() == fs::path(repository) / "hooks")
+      continue;
+    return io_error(fmt::format("cannot open the history repository {}: {} is not a regular file",
+                                repository, entry->path().string()));
+  }
+  return {};
+}
+
 }  // namespace
 
 Source::Source(const CommonOptions& common, const Needs& needs)
@@ -122,6 +143,19 @@ Result<Location> Source::configured_location(StateDirAccess access) {
   return locate(access, nullptr);
 }
 
+Result<std::string> Source::selected_repository() {
+  if (!report_dir_.empty()) return report_dir_;
+  std::error_code ignored;
+  if (!std::filesystem::is_regular_file(common_.repository, ignored)) return common_.repository;
+  if (const char* const directory = std::getenv(kUnpackedReportVariable)) return directory;
+  auto unpacked = read_report_file(common_.repository).and_then(UnpackedReport::create);
+  if (!unpacked)
+    return with_context("cannot open the history repository " + common_.repository,
+                        unpacked.error());
+  report_ = *std::move(unpacked);
+  return report_dir_ = report_->path();
+}
+
 Result<Location> Source::locate(StateDirAccess access, const Result<client::Status>* reply) {
   VXS_TRY(read_files());
   config::Config config = **config_;
@@ -150,7 +184,8 @@ Result<Location> Source::locate(StateDirAccess access, const Result<client::Stat
   const std::string own_history = reported_history.value_or(config.history_dir());
   Location found;
   found.state_dir = config.state_dir;
-  found.history_dir = common_.repository.empty() ? own_history : common_.repository;
+  found.history_dir = own_history;
+  if (!common_.repository.empty()) found.history_dir = VXS_TRY(selected_repository());
   found.history_max_age = config.history_max_age;
   found.journal_dir = config.journal_dir;
   found.runtime_dir = config.runtime_dir();
@@ -161,6 +196,7 @@ Result<Location> Source::locate(StateDirAccess access, const Result<client::Stat
   found.config_error = config::fault_of(config.files);
   found.config_option = common_.config;
   if (access == StateDirAccess::kAvoid) return found;
+  if (common_.names_history()) VXS_TRY(check_plain_files(found.history_dir));
   found.is_own_history = is_same_directory(found.history_dir, own_history);
   const auto env = make_posix_env();
   const DiskSpace space = env->space(found.history_dir);

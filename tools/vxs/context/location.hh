@@ -19,6 +19,11 @@ struct Config;
 
 namespace vxs::tools {
 
+class UnpackedReport;
+
+/// Names the directory in which `vxs web` has unpacked the report for its queries.
+inline constexpr const char* kUnpackedReportVariable = "VXS_UNPACKED_REPORT";
+
 /// The daemon's paths and the settings that vxs needs from its configuration.
 struct Location {
   std::string state_dir, history_dir, journal_dir, runtime_dir, socket;
@@ -71,7 +76,12 @@ class Source {
   /// false if there is no such daemon.
   [[nodiscard]] Result<bool> sync(const Location& location);
 
+  /// Reads `directory` instead of the file that --repository names.
+  void use_unpacked_report(std::string directory) { report_dir_ = std::move(directory); }
+
  private:
+  /// Returns the directory for --repository. A report stays unpacked as long as this object lives.
+  Result<std::string> selected_repository();
   Result<Location> locate(StateDirAccess access, const Result<client::Status>* reply);
 
   const CommonOptions& common_;
@@ -79,6 +89,8 @@ class Source {
   std::chrono::milliseconds timeout_;
   Result<std::shared_ptr<const config::Config>> config_;  ///< Null until the files are read.
   std::optional<Result<client::Status>> daemon_;
+  std::shared_ptr<const UnpackedReport> report_;
+  std::string report_dir_;
   bool has_synced_ = false;
 };
 

@@ -13,6 +13,9 @@ Result<void> accept_source_options(CommonOptions& common, const Needs& needs) {
                                  : "this command operates on a running system, not on a history";
   if (!common.repository.empty() && needs.subject != Subject::kHistory)
     return invalid("cannot use --repository: " + reason);
+  std::error_code ignored;
+  if (needs.modifies && std::filesystem::is_regular_file(common.repository, ignored))
+    return rejected("cannot use a report or an archive: this command makes changes");
   if (!common.is_variable_set || common.names_history() || needs.subject == Subject::kOperands)
     return {};
   // Do not fall back to this host: the user may expect the command to apply to the copy.

@@ -191,7 +191,7 @@ class Explanation {
         kLineWidth - kStepIndent - (kSubjectWidth + 2) - (kStateWidth + 1) - seq_width;
     std::size_t author_width = 0;
     for (const Step& step : steps) author_width = std::max(author_width, author_cell(step).size());
-    if (!out_.is_filtered()) author_width = std::min(author_width, max_author_width);
+    author_width = std::min(author_width, max_author_width);
     const Step* previous = nullptr;
     for (const Step& step : steps) {
       write_step(step, previous, author_width);
@@ -246,7 +246,7 @@ void write_wrapped(Output& out, Colour colour, std::string_view paragraph, std::
   std::size_t margin = indent;
   for (std::string_view rest = escaped; !rest.empty(); margin = indent + 2) {
     const std::size_t length =
-        out.is_filtered() || width <= margin
+        width <= margin
             ? rest.size()
             : first_line_length(std::string_view(masked).substr(masked.size() - rest.size()),
                                 width - margin);

@@ -17,6 +17,7 @@
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/history_source.hh"
 #include "store/history/format/meta_file.hh"
+#include "store/history/format/report_marks.hh"
 #include "store/history/reader/boundary.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/requests.hh"
@@ -46,8 +47,7 @@ constexpr int kMaxComparisonsForGuests = 16;
 /// Limits on the changes that are taken from one comparison of trees.
 constexpr std::size_t kMaxChanges = 16'384, kMaxChangesByGuest = 64;
 
-/// Decodes a value as it appears in a commit message. Keeps the ellipsis of a truncated value,
-/// because the report's filter relies on it to recognise a truncated credential.
+/// Decodes a value as it appears in a commit message. Keeps the ellipsis of a truncated value.
 std::string decode_message_value(std::string_view text) {
   if (!consume_prefix(text, "\"")) return std::string(text);
   const std::string_view ellipsis = text.ends_with(store::kEllipsis) ? store::kEllipsis : "";
@@ -91,6 +91,12 @@ class InstanceReader {
             last.time_us - reader::corrected_time(misdated, last.seq, last.time_us);
       }
       history_.until_us = std::max(history_.until_us, last.time_us);
+    }
+    if (is_report_) {
+      history_.scope.append(history_.scope.empty() ? "" : "; ")
+          .append(
+              "a report, in which withheld-N stands for text that only its sender has (see --keep "
+              "in 'vxs help report')");
     }
     instance_.history = std::move(history_);
     return std::move(instance_);
@@ -184,6 +190,7 @@ class InstanceReader {
     history_.is_filtered = source.has(store::Caveat::kFiltered);
     history_.is_partial = history_.is_filtered || (source.is_excerpt() && !is_created);
     history_.scope = describe_scope(source);
+    is_report_ = store::is_report(first.message.boot_id);
   }
 
   /// Ends the instance because the next one has started.
@@ -485,6 +492,7 @@ class InstanceReader {
   std::vector<std::pair<std::uint64_t, std::uint64_t>> gaps_;
   std::optional<InstanceCommit> gap_start_;  ///< The last commit before the current such run.
   bool is_finished_ = false;
+  bool is_report_ = false;
 
   std::set<DomId> domains_;
   std::set<std::string> backends_;  ///< The backend directories that the toolstack linked to.

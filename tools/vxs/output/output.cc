@@ -130,20 +130,12 @@ Output::Output(ColourMode mode, int fd) : fd_(fd), last_flush_(std::chrono::stea
 
 Output::~Output() {
   if (has_flushed_ || !buffer_.empty()) write(footer_);
-  if (filter_ && !buffer_.empty() && !buffer_.ends_with('\n')) buffer_ += '\n';
   flush();
 }
 
 void Output::start_pager() {
   flush();
   if (is_terminal_) pager_.emplace();
-}
-
-void Output::filter_lines(LineFilter filter) {
-  flush();
-  filter_ = std::move(filter);
-  colours_ = false;
-  width_ = 0;
 }
 
 void Output::write(std::string_view text) {
@@ -202,16 +194,7 @@ void Output::end_of_item() {
 }
 
 void Output::flush() {
-  // With a filter, an incomplete line stays in the buffer.
-  const std::size_t ready = filter_ ? buffer_.rfind('\n') + 1 : buffer_.size();
-  std::string_view remaining = std::string_view(buffer_).substr(0, ready);
-  std::string filtered;
-  if (filter_) {
-    while (!remaining.empty()) {
-      filtered.append(filter_(consume_until(remaining, '\n'))).push_back('\n');
-    }
-    remaining = filtered;
-  }
+  std::string_view remaining = buffer_;
   while (!remaining.empty() && is_open()) {
     const ssize_t written = ::write(fd_, remaining.data(), remaining.size());
     if (written >= 0) {
@@ -220,8 +203,8 @@ void Output::flush() {
       error_ = errno;
     }
   }
-  has_flushed_ |= ready != 0;
-  buffer_.erase(0, ready);
+  has_flushed_ |= !buffer_.empty();
+  buffer_.clear();
   last_flush_ = std::chrono::steady_clock::now();
 }
 

@@ -46,14 +46,6 @@ class Output {
   /// remain those of the terminal. The destructor waits for the pager. Standard output only.
   void start_pager();
 
-  /// Takes a line without its newline and returns the line to print.
-  using LineFilter = std::function<std::string(std::string_view line)>;
-  /// Passes all further output through `filter`, in whole lines. Disables colours and truncation at
-  /// the terminal's edge, which could hide text from the filter.
-  void filter_lines(LineFilter filter);
-  /// True after filter_lines(). Wrapping a line could then hide text from the filter.
-  [[nodiscard]] bool is_filtered() const noexcept { return static_cast<bool>(filter_); }
-
   void write(std::string_view text);
   void write(Colour colour, std::string_view text);
   /// Writes `bytes` without escaping them.
@@ -85,7 +77,6 @@ class Output {
   bool is_terminal_ = false;
   std::size_t width_ = 0;
   std::string buffer_, footer_;
-  LineFilter filter_;
   std::chrono::steady_clock::time_point last_flush_;
 };
 

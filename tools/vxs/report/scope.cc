@@ -1,0 +1,245 @@
+#include "tools/vxs/report/scope.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "store/history/format/refusal.hh"
+#include "store/history/format/watch_log.hh"
+#include "store/history/reader/tree_diff.hh"
+#include "store/xen/paths.hh"
+#include "store/xen/place.hh"
+#include "tools/vxs/context/context.hh"
+
+namespace vxs::tools {
+namespace {
+
+/// Returns the nodes that a record changed, failed to access, or collided on.
+std::vector<std::string> contested_paths(const store::CommitMessage& message) {
+  std::vector<std::string> paths;
+  for (const store::RequestTrailer& request : message.requests) {
+    if (request.is_listed()) paths.emplace_back(request.path);
+  }
+  for (const auto& overwrite : message.details.overwrites) paths.emplace_back(overwrite.path);
+  if (message.conflict) paths.emplace_back(message.conflict->path);
+  if (const auto refusal = store::parse_refusal(message.domain_event);
+      refusal && !refusal->path.empty())
+    paths.push_back(refusal->path);
+  return paths;
+}
+
+class ScopeSelector {
+ public:
+  ScopeSelector(const reader::Repository& repository, const Investigator& investigator,
+                reader::LogFilter range)
+      : repository_(repository),
+        investigator_(investigator),
+        range_(std::move(range)),
+        has_start_(range_.after_seq != 0 || range_.since_us) {}
+
+  Result<ReportScope> run(const Instance* vm) {
+    VXS_TRY(reader::resolve_since(repository_, range_));
+    scope_.end_us = investigator_.now_us();
+    if (vm != nullptr && vm->diagnosis.vm.domid != 0) VXS_TRY(select_nodes(*vm));
+    VXS_TRY(select_commits());
+    if (scope_.is_limited) VXS_TRY(select_commits());  // Both branches must start together.
+    const auto head = VXS_TRY(repository_.main_head());
+    const reader::CommitHead& last = investigator_.head();
+    VXS_TRY(reader::walk_index_parts(repository_, head,
+                                     [&](const auto& part, std::size_t first, const auto& id_of) {
+                                       for (std::size_t i = first; i < part.size(); ++i) {
+                                         if (id_of(i) == last.id) return false;
+                                         scope_.next = id_of(i);
+                                       }
+                                       return true;
+                                     }));
+    return std::move(scope_);
+  }
+
+ private:
+  // Nodes.
+
+  Result<void> select_nodes(const Instance& instance) {
+    const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
+    Seq first = instance.first_seq;
+    add_instance(instance);
+    std::vector<diagnosis::EarlierRun> runs = vm.short_runs;
+    if (vm.previous_run) runs.push_back(*vm.previous_run);
+    for (const diagnosis::EarlierRun& run : runs)
+      first = std::min(first, add_domain(run.domid, run.stopped_at.seq));
+    const auto dependents = VXS_TRY(investigator_.dependents(instance));
+    for (const Dependent& dependent : dependents)
+      add_domain(dependent.domid, investigator_.head().seq);
+    if (!has_start_ && first != 0) range_.after_seq = first - 1;
+
+    reader::LogFilter filter = range_;
+    filter.source = reader::LogSource::kAll;
+    return reader::walk_log(repository_, investigator_.head().id, filter, [&](const auto& record) {
+      add_related(vm, record.message);
+      return true;
+    });
+  }
+
+  /// Adds a VM and the domains that its diagnosis depends on.
+  void add_instance(const Instance& instance) {
+    const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
+    scope_.domains.insert(vm.domid);
+    scope_.uuids.insert(vm.uuid);
+    for (const auto& [domid, label] : vm.domain_labels) {
+      if (!scope_.has_domain(domid)) add_domain(domid, instance.commits.back().seq);
+    }
+  }
+
+  /// Returns the first record of the instance at `seq`, or `seq` if there is no such instance.
+  Seq add_domain(DomId domid, Seq seq) {
+    if (domid == 0) return seq;
+    scope_.domains.insert(domid);
+    auto instance = investigator_.find(fmt::format("dom{}@{}", domid, seq));
+    if (!instance) instance = investigator_.find(fmt::format("dom{}", domid));
+    if (!instance) return seq;
+    add_instance(*instance);
+    return instance->first_seq;
+  }
+
+  void add_related(const diagnosis::Lifecycle& vm, const store::CommitMessage& message) {
+    for (const store::RequestTrailer& request : message.requests) {
+      const xen::Place place = xen::parse(request.path);
+      if (place.domid && scope_.has_domain(*place.domid) && place.subpath == "/vm")
+        scope_.uuids.emplace(xen::linked_uuid(request.new_value()));
+    }
+    const std::vector<std::string> paths = contested_paths(message);
+    const auto is_own = [&](const std::string& path) {
+      const xen::Place place = xen::parse(path);
+      return place.domid == vm.domid || (!place.uuid.empty() && place.uuid == vm.uuid);
+    };
+    const bool is_related = message.domid() == vm.domid || std::ranges::any_of(paths, is_own);
+    // The daemon's clean-up after another domain touches unrelated nodes.
+    if (!message.domid() || !is_related) return;
+    const auto relate = [&](DomId domid) {
+      if (!scope_.has_domain(domid)) add_domain(domid, message.newest_seq());
+    };
+    relate(*message.domid());
+    for (std::string_view path : paths) {
+      const xen::Place place = xen::parse(path);
+      relate(place.domid.value_or(0));
+      relate(place.host_domid);
+      if (!place.uuid.empty()) scope_.uuids.emplace(place.uuid);
+      for (; !scope_.has_node(path); path = path.substr(0, path.rfind('/')))
+        scope_.shared_nodes.emplace(path);
+    }
+  }
+
+  // Commits.
+
+  Result<void> select_commits() {
+    oldest_base_ = ~Seq{0};
+    const auto failed = VXS_TRY(repository_.failed_head());
+    scope_.failed = VXS_TRY(select_chain(failed, false));
+    scope_.main = VXS_TRY(select_chain(investigator_.head().id, true));
+    return {};
+  }
+
+  Result<ReportChain> select_chain(const store::ObjectId& head, bool is_main) {
+    ReportChain chain;
+    watch_log_.reset();
+    const auto add = [&](const reader::CommitHead& commit) -> Result<void> {
+      if (!is_main && (commit.seq > range_.up_to_seq.value_or(commit.seq) ||
+                       commit.time_us > range_.until_us.value_or(commit.time_us)))
+        return {};
+      if (!has_start_ && chain.commits.size() == kDefaultReportCommits &&
+          commit.seq > range_.after_seq) {
+        scope_.is_limited = true;
+        range_.after_seq = commit.seq;
+      }
+      const bool is_before = commit.seq <= range_.after_seq ||
+                             commit.time_us < range_.since_us.value_or(commit.time_us);
+      chain.is_cut =
+          is_before && !commit.first_parent.is_null() && (!is_main || commit.seq <= oldest_base_);
+      const bool is_link = !is_main && !commit.second_parent.is_null();
+      const auto record =
+          VXS_TRY(reader::read_commit(repository_, is_link ? commit.second_parent : commit.id));
+      const bool is_needed = is_main && (VXS_TRY(ends_watch_log(commit)) || commit.id == head);
+      if (!chain.is_cut && !is_needed && !VXS_TRY(is_relevant(record))) return {};
+      chain.commits.push_back(commit.id);
+      const store::CommitMessage& message = record.message;
+      if (is_before || commit.second_parent.is_null()) return {};
+      oldest_base_ =
+          std::min(oldest_base_, message.base_used.value_or(message.base_seq.value_or(commit.seq)));
+      if (message.conflict) collisions_.insert(message.conflict->seq.value_or(0));
+      return {};
+    };
+    Result<void> status;
+    VXS_TRY(reader::walk_chain(repository_, head, {}, [&](const auto& commit, const auto&) {
+      status = add(commit);
+      return status && !chain.is_cut;
+    }));
+    VXS_TRY(status);
+    std::ranges::reverse(chain.commits);
+    return chain;
+  }
+
+  /// Only the last commit before a compaction has all lines of the earlier watch log.
+  Result<bool> ends_watch_log(const reader::CommitHead& commit) {
+    if (scope_.domains.empty() || (watch_log_ && commit.seq > watch_log_->previous)) return false;
+    const auto text =
+        VXS_TRY(reader::TreeView(repository_, commit.tree).read_file(store::kWatchLogFile));
+    const auto later = std::exchange(
+        watch_log_, store::WatchLogHeader::parse(text).value_or(store::WatchLogHeader{}));
+    return !later || later->start != watch_log_->start;
+  }
+
+  Result<bool> is_relevant(const reader::HistoryCommit& commit) const {
+    const store::CommitMessage& message = commit.message;
+    const auto has_node = [this](std::string_view path) { return scope_.has_node(path); };
+    const auto collision =
+        collisions_.lower_bound(message.range ? message.range->first : commit.seq());
+    if (scope_.domains.empty() || !message.domain || commit.parents.empty() ||
+        scope_.domains.contains(message.domid().value_or(0)) ||
+        (collision != collisions_.end() && *collision <= commit.seq()) ||
+        std::ranges::any_of(contested_paths(message), has_node))
+      return true;
+    if (std::ranges::all_of(message.requests, &store::RequestTrailer::is_listed)) return false;
+    const auto parent = VXS_TRY(reader::read_commit_head(repository_, commit.parents.front()));
+    bool has_change = false;
+    const auto note_change = [&](const reader::NodeChange&) {
+      has_change = true;
+      return false;
+    };
+    VXS_TRY(reader::diff_trees({repository_, parent.tree}, {repository_, commit.tree}, "/",
+                               note_change, has_node));
+    return has_change;
+  }
+
+  const reader::Repository& repository_;
+  const Investigator& investigator_;
+  reader::LogFilter range_;
+  bool has_start_;  ///< The user has chosen the start of `range_`.
+  ReportScope scope_;
+  std::set<Seq> collisions_;  ///< The records that made a selected transaction fail.
+  Seq oldest_base_ = 0;
+  std::optional<store::WatchLogHeader> watch_log_;
+};
+
+}  // namespace
+
+bool ReportScope::has_node(std::string_view path) const {
+  if (domains.empty() || !path.starts_with('/') || path == "/") return true;
+  const xen::Place place = xen::parse(path);
+  if (!place.uuid.empty()) return uuids.contains(place.uuid);
+  if (place.area == xen::Area::kVchan && domains.contains(place.host_domid)) return true;
+  if (place.domid.value_or(0) != 0 || place.host_domid != 0)
+    return has_domain(place.domid.value_or(0)) && has_domain(place.host_domid);
+  const auto leads_to_vms = [&](const xen::VmDirectory& row) {
+    return row.parent == place.area && row.prefix.starts_with(std::string(place.subpath) + '/');
+  };
+  return shared_nodes.contains(path) || place.lists_vms() ||
+         std::ranges::any_of(xen::kVmDirectories, leads_to_vms);
+}
+
+Result<ReportScope> select_report_scope(const reader::Repository& repository,
+                                        const Investigator& investigator, const Instance* vm,
+                                        const reader::LogFilter& range) {
+  return ScopeSelector(repository, investigator, range).run(vm);
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,49 @@
+// Selects the nodes and commits of a report.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "store/base/result.hh"
+#include "store/history/reader/change_log.hh"
+#include "tools/vxs/diagnosis/investigator.hh"
+
+namespace vxs::tools {
+
+/// The limit for each branch, unless the user chooses the start of the period.
+inline constexpr std::size_t kDefaultReportCommits = 10'000;
+
+/// Some commits of one branch.
+struct ReportChain {
+  std::vector<store::ObjectId> commits{};  ///< Oldest first.
+  bool is_cut = false;                     ///< The first commit only provides the initial state.
+};
+
+struct ReportScope {
+  /// The VM and the domains that are related to it, without dom0. Empty selects all nodes.
+  std::set<DomId> domains{};
+  std::set<std::string, std::less<>> uuids{};
+  std::set<std::string, std::less<>> shared_nodes{};  ///< Belong to no VM. Includes ancestors.
+  ReportChain main{}, failed{};
+  bool is_limited = false;  ///< kDefaultReportCommits has shortened the period.
+  std::int64_t end_us = 0;
+  store::ObjectId next{};  ///< The commit that follows the period, if any.
+
+  [[nodiscard]] bool has_domain(DomId domid) const {
+    return domains.empty() || domid == 0 || domains.contains(domid);
+  }
+  [[nodiscard]] bool has_node(std::string_view path) const;
+};
+
+/// Selects the period of `range` up to the revision of `investigator`, and the bases of its
+/// transactions. `vm` may be null. Errors: kIo, kDamaged.
+[[nodiscard]] Result<ReportScope> select_report_scope(const store::reader::Repository& repository,
+                                                      const Investigator& investigator,
+                                                      const Instance* vm,
+                                                      const store::reader::LogFilter& range);
+
+}  // namespace vxs::tools
