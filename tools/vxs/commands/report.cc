@@ -104,7 +104,7 @@ Result<std::string> describe_report_host(const CommonOptions& common) {
   Json status = Json::parse(captured.first, nullptr, false);
   if (!status.is_object()) return text + "status: unavailable\n";
   for (const Json& problem : status["problems"])
-    text += fmt::format("problem: {}\n", problem.value("name", ""));
+    text += fmt::format("problem: {}\n", problem.value("problem", ""));
   if (status["daemon"].is_null()) text += "daemon: unavailable\n";
   for (const char* const section : {"daemon", "replication", "ha_store"}) {
     for (const auto& field : status[section].items()) {

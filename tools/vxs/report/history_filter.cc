@@ -1,6 +1,7 @@
 #include "tools/vxs/report/history_filter.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <map>
