@@ -126,11 +126,23 @@ bool is_xenbus_state(const xen::Place& place) {
 bool is_protocol_reply(const HistoryCommit& entry, const Race& race) {
   const xen::Place place = xen::parse(race.path);
   const bool has_driver = RacingClient::of(entry).is_ring || RacingClient::of(race.other).is_ring;
-  if (is_xenbus_state(place)) return has_driver || race.other.message.transaction;
-  if (place.side != xen::Side::kNone) {
-    return is_bulk_change(race.other) && last_change_of(race.other, race.path)->op() == Op::kCreate;
-  }
-  return has_driver && place.area == xen::Area::kDomain && place.subpath.starts_with("/control/");
+  const auto is_script = [](const HistoryCommit& change) {
+    return !tool_caller(change.message.connection.command(), change.started_by()).empty();
+  };
+  if (is_xenbus_state(place)) return !is_script(entry) || !is_script(race.other);
+  const bool is_initial = last_change_of(race.other, race.path)->op() == Op::kCreate;
+  if (place.side != xen::Side::kNone) return is_initial && is_bulk_change(race.other);
+  if (place.area != xen::Area::kDomain) return false;
+  // xapi's domain builder, xenguest, normalises the settings that xenopsd has just written.
+  return (is_initial && place.subpath.starts_with("/platform/")) ||
+         (has_driver && place.subpath.starts_with("/control/"));
+}
+
+bool is_suspicious(const HistoryCommit& entry, const Race& race) {
+  // syslog has only whole seconds, which cannot show so short an interval.
+  const bool is_imprecise =
+      race.interval_us == 0 && entry.time_us % kSecondUs == 0 && entry.source().is_ingested();
+  return left_a_value(race) && !is_imprecise && !is_protocol_reply(entry, race);
 }
 
 /// The clients of a commit, as far as the index shows them. The numbers identify keys.
@@ -287,6 +299,9 @@ class RaceFinder::Index {
       if (changes == nullptr) return {};
       if (is_later(*changes)) continue;
       const auto& stamps = changes->stamps();
+      const auto previous = std::ranges::partition_point(
+          stamps, [&](const IndexPart::Stamp& stamp) { return stamp.seq >= request.seq; });
+      if (previous == stamps.end() || !is_recent(previous->time_us)) return {};
       const auto& commits = changes->commits_of(request.path);
       auto it = std::ranges::partition_point(
           commits, [&](std::uint32_t commit) { return stamps[commit].seq >= request.seq; });
@@ -334,7 +349,7 @@ Result<std::optional<Race>> RaceFinder::find(const HistoryCommit& entry) {
                                  RacingClient::of(entry), range ? entry.id : ObjectId{}};
     auto race = VXS_TRY(
         index_->find_previous(is_write ? Race::Kind::kSuspicion : Race::Kind::kRecreated, request));
-    if (race && (is_write ? left_a_value(*race) && !is_protocol_reply(entry, *race)
+    if (race && (is_write ? is_suspicious(entry, *race)
                           : last_change_of(race->other, race->path)->op() == Op::kRm))
       return race;
   }
@@ -342,8 +357,11 @@ Result<std::optional<Race>> RaceFinder::find(const HistoryCommit& entry) {
 }
 
 Result<std::optional<Race>> RaceFinder::find(const WatchEvent& watch) {
-  // Each end of a device watches a state that already exists.
-  if (is_xenbus_state(xen::parse(watch.path))) return std::nullopt;
+  // Drivers and toolstacks read these nodes when the watch first fires.
+  const xen::Place place = xen::parse(watch.path);
+  if (is_xenbus_state(place) || place.side == xen::Side::kConsole ||
+      (place.is_in_device_end() && watch.client.command.empty()))
+    return std::nullopt;
   const Index::Request request{watch.path, watch.seq, watch.time_us, RacingClient::of(watch)};
   auto race = VXS_TRY(index_->find_previous(Race::Kind::kLateWatch, request));
   if (race && (!left_a_value(*race) || is_bulk_change(race->other))) race.reset();

@@ -173,6 +173,12 @@ Result<bool> walk_watches(const Repository& repository, const ObjectId& newest,
   return is_recorded;
 }
 
+bool has_untrusted_watches(const Repository& repository, Seq seq) {
+  if (repository.trusts_index()) return false;
+  const auto text = read_text(repository.path() + '/' + std::string(kPendingWatchesFile));
+  return text && last_watch_seq(verify_checksum(*text).contents) > seq;
+}
+
 WatchChanges::WatchChanges(const Repository& repository, const ObjectId& head, LogFilter range,
                            Predicate accepts, bool is_bounded)
     : repository_(repository),

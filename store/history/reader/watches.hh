@@ -44,6 +44,10 @@ struct WatchPoint {
 [[nodiscard]] Result<bool> walk_watches(const Repository& repository, const ObjectId& newest,
                                         const std::function<void(const WatchPeriod&)>& visit);
 
+/// Returns true if a copy has watch events after record `seq` that queries ignore, because no
+/// commit covers them.
+[[nodiscard]] bool has_untrusted_watches(const Repository& repository, Seq seq);
+
 /// A record that registered a watch, or ended watches of one connection.
 struct WatchChange {
   Seq seq = 0;

@@ -21,7 +21,7 @@ ENVIRONMENT = {name: value for name, value in os.environ.items()
 
 
 def seqs(objects):
-    return [each["seq"] for each in objects]
+    return [each["seq"] for each in objects if each.get("schema") != "search_note/v1"]
 
 
 class HistoryTest(unittest.TestCase):

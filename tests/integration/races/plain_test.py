@@ -51,6 +51,7 @@ class PlainTest(LiveHistoryTest):
         return send
 
     def stop(self):
+        self.client.call("mkdir", "/end")  # Commits the pending watches.
         self.supervisor.terminate()
         self.supervisor.wait()
 
@@ -72,6 +73,8 @@ class PlainTest(LiveHistoryTest):
             second(f"write /count {value}")
             first(f"write /empty{value} ")
             second(f"write /empty{value} 1")
+            first(f"write /local/domain/{value + 1}/platform/acpi true")  # as xenopsd and xenguest do
+            second(f"write /local/domain/{value + 1}/platform/acpi 1")
         first, second = self.script("a"), self.script("b")
         for value in range(200):  # Spans several parts of the index.
             first(f"write /count {value}")
@@ -135,6 +138,14 @@ class PlainTest(LiveHistoryTest):
         self.assertEqual([entry["op"] for entry in self.log("/w/100")], ["unwatch", "create", "watch"])
         self.assertIn("were not searched", self.screen("log", "/w/1"))
         self.assertEqual(seqs(self.log("/w/1", "--op", "watch")), [watches[-2]["seq"]])
+
+    def test_a_copy_reports_the_watches_that_it_ignores(self):
+        self.client.call("mkdir", "/a")
+        self.client.call("watch", "/a", "t")
+        self.supervisor.terminate()
+        self.supervisor.wait()
+        self.assertIn("--trust-index", self.screen("log", "/a"))
+        self.assertIn("watch /a", self.screen("log", "/a", "--trust-index"))
 
     def test_follow_prints_each_watch_once(self):
         self.client.call("write", "/a", "0")

@@ -87,8 +87,7 @@ class RecordingTest(HistoryTest):
                                input=lzma.decompress(path.read_bytes()), capture_output=True, check=True)
             suspects = {entry["author"] for entry in self.vxs("log", "--races")
                         for race in entry.get("races", []) if race["kind"] == "suspicion"}
-            # races.sh makes this script race with `xl mem-set`.
-            self.assertLessEqual(suspects, {"balloond"}, path)
+            self.assertEqual(suspects, set(), path)
 
     def test_printed_names_are_accepted_as_input(self):
         log = self.vxs("log", "--graph")

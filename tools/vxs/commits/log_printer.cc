@@ -144,6 +144,13 @@ class LogPrinter {
       notes.push_back(fmt::format(
           "some watches up to #{0} were not searched; add '..{0}' or '--op watch'", seq));
     }
+    const reader::HistoryCommit& head = lookups_->head;
+    if (const Seq seq = head.message.newest_seq();
+        query_.filter.includes(seq + 1, head.time_us + 1) &&
+        reader::has_untrusted_watches(repository_, seq)) {
+      notes.push_back(fmt::format(
+          "the watches after #{} are not in a commit yet; use --trust-index to include them", seq));
+    }
     for (const auto& [guest, event] : watches.omissions())
       notes.push_back(lookups_->formatter.omission(event));
   }
