@@ -5,7 +5,7 @@ import signal
 import subprocess
 import unittest
 
-from history import ENVIRONMENT
+from history import BUILD, ENVIRONMENT
 from live_history import LiveHistoryTest
 
 TOOL = """#!/usr/bin/python3 -B
@@ -16,6 +16,9 @@ WireClient(os.environ["SOCKET"]).call(Type.WRITE, *sys.argv[1:3], check=False)
 
 
 class RefusalsTest(LiveHistoryTest):
+    def command(self, *arguments):
+        return ["env", f"XENSTORED_RUNDIR={self.directory}", BUILD / "tools/vxs", *map(str, arguments)]
+
     def refusals(self, *arguments):
         return [entry for entry in self.vxs("log", "--op", "refused", *arguments) if entry.get("refusal")]
 

@@ -200,14 +200,14 @@ TEST_F(HeldRequests, HeavyWriterGetsOneSmallRecordPerRoundButLightWriterIsNotRat
   EXPECT_EQ(end(guest, id), "no reply");
 }
 
-TEST_F(HeldRequests, RefusalsAreRecordedOnlyOnceThereIsSpace) {
+TEST_F(HeldRequests, RefusalsAreOnlyCountedWhileThereIsNoSpace) {
   fill_journal();
-  ASSERT_EQ(call(guest, wire::kGetPerms, zstrings({"/contested"})), "EACCES");
-  EXPECT_THAT(journal.refusals, IsEmpty());
+  for (int i = 0; i < 3; ++i)
+    ASSERT_EQ(call(guest, wire::kGetPerms, zstrings({"/contested"})), "EACCES");
   journal.journal_bytes = 0;
   (void)server.tick();
   ASSERT_EQ(journal.refusals.size(), 1U);
-  EXPECT_EQ(journal.refusals[0].text, "5 GET_PERMS /contested EACCES 1");
+  EXPECT_EQ(journal.refusals[0].text, "5 OMITTED /contested unknown 1");
 }
 
 TEST_F(HeldRequests, LiveUpdateHoldsOnlyTheFirstTransactionOfAClient) {

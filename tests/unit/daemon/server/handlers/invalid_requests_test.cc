@@ -18,12 +18,12 @@ class InvalidRequests : public QuotaTest {
     std::string error = "EINVAL";
   };
   void expect_errors(daemon::Connection& client, std::initializer_list<Case> cases) {
-    const Seq before = journal.last_seq();
+    const Seq before = journal.last_seq() - journal.refusals.size();
     for (const Case& request : cases) {
       EXPECT_EQ(call(client, request.type, request.payload), request.error)
           << request.type << ' ' << testing::PrintToString(request.payload);
     }
-    EXPECT_EQ(journal.last_seq(), before);
+    EXPECT_EQ(journal.last_seq() - journal.refusals.size(), before);
   }
 };
 
