@@ -1,6 +1,4 @@
 // `vxs quota`: shows the resource usage and quotas of each domain.
-#include "tools/vxs/commands/quota.hh"
-
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -19,6 +17,7 @@
 #include "store/xen/paths.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commits/refusal_format.hh"
+#include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/health/usage_format.hh"
 #include "tools/vxs/output/display.hh"
@@ -26,6 +25,10 @@
 
 namespace vxs::tools {
 namespace {
+
+struct QuotaOptions {
+  std::string domain;  ///< a VM; default: all domains
+};
 
 /// The number of refusals that are listed for one guest.
 constexpr std::size_t kListedRefusals = 5;
@@ -251,8 +254,6 @@ Result<DomId> find_domid(const Context& context, const std::string& text) {
   return not_found(fmt::format("cannot show the quotas of {}: the VM no longer exists", text));
 }
 
-}  // namespace
-
 int run(Context& context, const QuotaOptions& options) {
   const auto location = context.source.configured_location();
   if (!location) return report(context, location.error());
@@ -285,6 +286,8 @@ int run(Context& context, const QuotaOptions& options) {
   }
   return kExitOk;
 }
+
+}  // namespace
 
 Command quota_command() {
   Command command(

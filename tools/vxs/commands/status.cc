@@ -1,6 +1,4 @@
 // `vxs status`: prints the current problems and a summary of the daemon, journal and history.
-#include "tools/vxs/commands/status.hh"
-
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -19,6 +17,7 @@
 #include "store/history/reader/timeline.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commands/status_history.hh"
+#include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/ha_member.hh"
@@ -30,6 +29,11 @@
 
 namespace vxs::tools {
 namespace {
+
+struct StatusOptions {
+  bool all = false;      ///< print every problem and every status field
+  bool history = false;  ///< print only the reach, size and limits of the history
+};
 
 /// Returns every field. One that was not reported is null.
 template <typename AnyStatus>
@@ -405,8 +409,6 @@ Json problems_json(const std::vector<Problem>& problems) {
   return list;
 }
 
-}  // namespace
-
 int run(Context& context, const StatusOptions& options) {
   if (options.history || !context.common.repository.empty()) {
     const auto printed =
@@ -448,6 +450,8 @@ int run(Context& context, const StatusOptions& options) {
   if (std::ranges::any_of(problems, &Problem::is_critical)) return kExitFailure;
   return health->permission_errors.empty() ? kExitOk : kExitUnavailable;
 }
+
+}  // namespace
 
 Command status_command() {
   Command command(

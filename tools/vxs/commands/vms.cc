@@ -1,6 +1,4 @@
 // `vxs vms`: lists current and past domain instances.
-#include "tools/vxs/commands/vms.hh"
-
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -19,6 +17,7 @@
 #include "tools/vxs/cli/shared_options.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commands/vm_names.hh"
+#include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/missing.hh"
 #include "tools/vxs/context/since.hh"
@@ -31,6 +30,14 @@
 
 namespace vxs::tools {
 namespace {
+
+struct VmsOptions {
+  std::string vm;  ///< default: all VMs
+  std::string since, at;
+  std::uint64_t limit = 0;  ///< 0: no limit
+  bool orphans = false;     ///< list only VMs with orphaned nodes
+  bool names = false;       ///< print only the names
+};
 
 constexpr std::size_t kLabelWidth = 18;
 /// Each lookup of the VM that had a UUID takes a few milliseconds.
@@ -285,8 +292,6 @@ class VmLister {
   std::optional<std::string> date_;  ///< Of the previous row.
 };
 
-}  // namespace
-
 int run(Context& context, const VmsOptions& options) {
   bool is_current = false;
   const auto repository = open_history(context, &is_current);
@@ -303,6 +308,8 @@ int run(Context& context, const VmsOptions& options) {
   const auto result = VmLister(context, options, *repository, *investigator).run();
   return result ? kExitOk : report(context, result.error());
 }
+
+}  // namespace
 
 Command vms_command() {
   Command command(

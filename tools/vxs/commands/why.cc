@@ -1,6 +1,4 @@
 // `vxs why`: explains the state of a VM, or lists the VMs that have problems.
-#include "tools/vxs/commands/why.hh"
-
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -17,6 +15,7 @@
 #include "store/xen/device.hh"
 #include "tools/vxs/cli/shared_options.hh"
 #include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/missing.hh"
 #include "tools/vxs/context/since.hh"
@@ -30,6 +29,12 @@
 
 namespace vxs::tools {
 namespace {
+
+struct WhyOptions {
+  std::string vm;                   ///< default: list the problems of all VMs
+  std::vector<std::string> device;  ///< one or two words ("vif0", "vif 0"); default: all devices
+  std::string at, since;
+};
 
 using diagnosis::Verdict;
 
@@ -258,8 +263,6 @@ class HostOverview {
   std::size_t vm_count_ = 0;
 };
 
-}  // namespace
-
 int run(Context& context, const WhyOptions& options) {
   bool is_current = false;
   const auto repository = open_history(context, &is_current);
@@ -275,6 +278,8 @@ int run(Context& context, const WhyOptions& options) {
   const int exit_code = report(context, verdict.error());
   return exit_code == kExitFailure ? kExitUnknown : exit_code;
 }
+
+}  // namespace
 
 Command why_command() {
   Command command(
