@@ -162,7 +162,7 @@ class ProblemFinder {
                           crashes.crashes_in_series, format_time_to_second(crashes.series_start_us),
                           last),
         fmt::format(
-            "{} Find the cause with 'journalctl -t xenstored', and attach the output of "
+            "{} Find the cause with 'journalctl -t xenstored', and attach the file from "
             "'vxs report' to a bug report.",
             health_.daemon || health_.is_ha_store()
                 ? (crashes.cause == process::kSupervisorCrashCause ? "It is serving requests."
@@ -210,13 +210,14 @@ class ProblemFinder {
         fmt::format("The ring of dom{} has not been served since {}: {}.",
                     daemon.host_ring_domid.value_or(0), format_time_to_second(since_us),
                     daemon.host_ring_cause.value_or("")),
-        fmt::format("Its kernel cannot use Xenstore, so its backends cannot connect devices. {}",
-                    state == RingState::kDisabled
-                        ? "The ring stays disabled until the kernel resets it; restarting the "
-                          "daemon does not help. Save the output of 'dmesg' and 'vxs report', then "
-                          "reboot the host."
-                        : "The daemon retries every second. Check that xenfs is mounted on "
-                          "/proc/xen, and see 'journalctl -t xenstored'."),
+        fmt::format(
+            "Its kernel cannot use Xenstore, so its backends cannot connect devices. {}",
+            state == RingState::kDisabled
+                ? "The ring stays disabled until the kernel resets it; restarting the "
+                  "daemon does not help. Save the output of 'dmesg', run 'vxs report', then "
+                  "reboot the host."
+                : "The daemon retries every second. Check that xenfs is mounted on "
+                  "/proc/xen, and see 'journalctl -t xenstored'."),
         since_us);
   }
 
@@ -242,10 +243,11 @@ class ProblemFinder {
     add("guests-disabled",
         fmt::format("{} ({}) repeatedly crashed the daemon and can no longer use Xenstore.",
                     plural(guests.domids.size() + guests.omitted, "guest"), to_text(guests)),
-        fmt::format("The guest may be hostile, and it has found a bug: report it with the output "
-                    "of 'vxs report'. Restart the guest, or enable its ring with 'xenstore-control "
-                    "vxs-enable-ring {}'.",
-                    guests.domids.front()));
+        fmt::format(
+            "The guest may be hostile, and it has found a bug: report it with the file "
+            "from 'vxs report'. Restart the guest, or enable its ring with 'xenstore-control "
+            "vxs-enable-ring {}'.",
+            guests.domids.front()));
   }
 
   void check_ring_slots(const client::Status& daemon) {

@@ -242,10 +242,7 @@ class OutputTest(unittest.TestCase):
         self.vxs("status", "--history")
         self.vxs("status", "--all")
         self.vxs("fsck")
-        journalctl = self.dir / "bin/journalctl"
-        journalctl.write_text("#!/bin/sh\necho 'a log line'\n")
-        journalctl.chmod(0o755)
-        self.assertEqual(self.vxs("report")[-1]["line"], "a log line")
+        self.assertTrue(self.vxs("report", "-o", self.dir / "report.tar.gz")[0]["placeholders"])
         state = self.dir / "state.stream"
         self.assertTrue(self.vxs("export v1", state)[0]["losses"])
         imported = self.dir / "imported"

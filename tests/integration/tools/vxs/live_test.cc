@@ -211,19 +211,6 @@ TEST_F(LiveTest, RestoreRefusesDeviceNodes) {
   EXPECT_EQ(read(client_, state), "4");
 }
 
-TEST_F(LiveTest, ReportHidesValues) {
-  ASSERT_EQ(write(client_, "/tool/private", "secret1"), "");
-  await_history("/tool/private", "secret1");
-  const VxsResult outcome = vxs({"report"});
-  EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
-  EXPECT_THAT(outcome.out, HasSubstr("create /tool/private (hidden)\n"));
-  EXPECT_THAT(outcome.out, Not(HasSubstr("secret1")));
-  EXPECT_THAT(vxs({"report", "--values"}).out, HasSubstr("secret1"));
-  for (const auto& object : SampleTest::parse_json_lines(vxs({"--json", "report"}).out)) {
-    EXPECT_TRUE(object.is_object());
-  }
-}
-
 TEST_F(LiveTest, WaitAcceptsDoubleEquals) {
   ASSERT_EQ(write(client_, "/tool/x", "1"), "");
   EXPECT_EQ(vxs({"wait", "/tool/x == 1", "--timeout", "60s"}).exit_code, 0);

@@ -89,10 +89,10 @@ class Unprivileged : public testing::Test {
                                           {"pin", "rm", "name"},
                                           {"pin", "list"},
                                           {"redact", "--yes", "/secret"},
+                                          {"report", "-o", file},
                                           {"web"}};
     for (const Arguments& command : commands) expect_denied(command);
     EXPECT_FALSE(std::filesystem::exists(file));
-    EXPECT_THAT(vxs({"report"}).out, HasSubstr(kRunAsRoot));
   }
 
   support::TempDir scratch_;

@@ -13,8 +13,6 @@
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
-#include "tools/vxs/output/json.hh"
-#include "tools/vxs/output/report_filter.hh"
 
 namespace vxs::test {
 namespace {
@@ -83,26 +81,12 @@ TEST_F(SecretsTest, ReportMasksUnredactedHistory) {
   disable_redaction();
   add_vm();
   ASSERT_THAT(vxs({"why", "db1"}).out, testing::HasSubstr(kTarget));
-  for (const std::vector<std::string>& command : {std::vector<std::string>{"report", "db1"},
-                                                  {"report", "db1", "--values"},
-                                                  {"--color", "always", "report", "db1"},
-                                                  {"--json", "report", "db1"},
-                                                  {"--json", "report", "db1", "--values"}}) {
-    const std::string out = vxs(command).out;
-    EXPECT_THAT(out, testing::Not(testing::HasSubstr("hunter2")));
-    EXPECT_THAT(out, testing::HasSubstr(kMasked));
-    if (command[0] != "--json") continue;
-    for (const auto& object : SampleTest::parse_json_lines(out)) EXPECT_TRUE(object.is_object());
-  }
-}
-
-TEST(ReportFilter, MasksNestedAndBase64Strings) {
-  const auto line = [](const std::string& secret) {
-    Json inner{{"number", 1}, {"list", {"a,password=" + secret}}};
-    tools::add_bytes(inner, "text", "\xff rbd:a:key=" + secret + ":id=b");
-    return Json{{"cause", inner}}.dump(-1, ' ', /*ensure_ascii=*/true);
-  };
-  EXPECT_EQ(tools::filter_report_line(line("hunter2"), true), line("<redacted>"));
+  const std::string file = daemon_.dir() + "/report.tar.gz";
+  ASSERT_EQ(vxs({"report", "db1", "--keep", "/", "-o", file}).exit_code, 0);
+  EXPECT_EQ(vxs({"-R", file, "read", kParams}).out, std::string(kMasked) + '\n');
+  EXPECT_THAT(
+      vxs({"-R", file, "git", "cat-file", "--batch-all-objects", "--batch"}).out,
+      testing::AllOf(testing::HasSubstr(kMasked), testing::Not(testing::HasSubstr("hunter2"))));
 }
 
 TEST_F(SecretsTest, HistoryIsMaskedByDefault) {
