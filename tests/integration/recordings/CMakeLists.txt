@@ -10,3 +10,7 @@ vxs_add_test(recordings_boundary
 vxs_add_test(recordings_excerpts
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/excerpt_test.py
   RUNS vxs)
+
+vxs_add_test(recordings_report
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/report_test.py
+  RUNS vxs)

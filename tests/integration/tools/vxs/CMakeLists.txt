@@ -93,3 +93,7 @@ vxs_add_test(source_choice
 vxs_add_test(git_as_owner
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/git_as_owner_test.py
   RUNS vxs)
+
+vxs_add_test(report_file
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/report_file_test.py
+  RUNS simulated_host vxs)

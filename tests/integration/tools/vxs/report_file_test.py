@@ -1,0 +1,320 @@
+"""Tests that a report reveals no private text, and that reading a hostile one is safe."""
+
+import ctypes
+import gzip
+import hashlib
+import io
+import json
+import os
+import pathlib
+import re
+import struct
+import subprocess
+import tarfile
+import tempfile
+import unittest
+import urllib.request
+import uuid
+import zlib
+
+from aged_store import copy_aged_store
+from simulated_host import BUILD, SimulatedHost, wait_until
+from wire_client import Type, WireClient
+
+HISTORY = "vxs-report/history.git/"
+PACK = HISTORY + "objects/pack/pack-report.pack"
+PR_SET_NAME = 15
+
+
+def git(repository, *arguments, **options):
+    return subprocess.check_output(["git", "-c", "safe.directory=*", "--git-dir", repository, *arguments], **options)
+
+
+def object_id(kind, data):
+    return hashlib.sha1(b"%s %d\0" % (kind, len(data)) + data).digest()
+
+
+def make_pack(objects):
+    pack = b"PACK" + struct.pack(">II", 2, len(objects))
+    for kind, data in objects:
+        byte, size = kind << 4 | len(data) & 15, len(data) >> 4
+        while size:
+            pack += bytes([byte | 128])
+            byte, size = size & 127, size >> 7
+        pack += bytes([byte]) + zlib.compress(data)
+    return pack + hashlib.sha1(pack).digest()
+
+
+class Fixture(unittest.TestCase):
+    def setUp(self):
+        self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.file, self.tmp = self.dir / "report.tar.gz", self.dir / "tmp"
+        self.tmp.mkdir()
+        self.environment = os.environ | {"TMPDIR": str(self.tmp), "XENSTORED_RUNDIR": str(self.dir)}
+
+    def vxs(self, *arguments, source=None, status=(0,)):
+        command = [BUILD / "tools/vxs", *(["-R", source or self.file] if source != "" else []), *map(str, arguments)]
+        result = subprocess.run(command, env=self.environment, capture_output=True, text=True, timeout=120)
+        self.assertIn(result.returncode, status, (arguments, result.stdout, result.stderr))
+        self.assertEqual(list(self.tmp.iterdir()), [])
+        return result.stdout + result.stderr
+
+    def unpack(self):
+        directory = pathlib.Path(tempfile.mkdtemp(dir=self.dir))
+        subprocess.run(["tar", "-xf", self.file, "-C", directory], check=True)
+        return directory / HISTORY
+
+    def contents(self):
+        repository = self.unpack()
+        git(repository, "fsck", "--strict")
+        self.vxs("fsck")
+        return gzip.decompress(self.file.read_bytes()) + git(repository, "cat-file", "--batch-all-objects", "--batch")
+
+
+class SenderTest(Fixture):
+    def setUp(self):
+        super().setUp()
+        self.host = self.enterContext(SimulatedHost())
+
+    def client(self, name):
+        ctypes.CDLL(None).prctl(PR_SET_NAME, name.encode(), 0, 0, 0)
+        client = self.enterContext(WireClient(self.host.run_dir / "socket"))
+        client.call(Type.READ, "/")
+        return client
+
+    def report(self, *arguments):
+        result = json.loads(self.host.vxs("--json", "report", "-o", self.file, *arguments).stdout)
+        return {each["original"]: each["placeholder"] for each in result["placeholders"]}
+
+    def test_planted_text_is_absent(self):
+        host, vm_uuid, long_name = self.host, str(uuid.uuid4()), "PLANTED" * 30
+        host.boot()
+        guest, tool = host.start_vm("PLANTED-vm"), self.client("PLANTED tool")
+        front, back = f"{guest.home}/device/vif/0", f"/local/domain/0/backend/vif/{guest.domid}/0"
+        values = ["PLANTED", "987654321", "4 PLANTED", "987654321 x", "00:16:3e:fe:dc:ba", vm_uuid, f"/vm/{vm_uuid}",
+                  "/PLANTED/vif-bridge", f"{back}/PLANTED", "<omitted> PLANTED", "<redacted>PLANTED", long_name,
+                  '"PLANTED\n\xe2\x86\x92PLANTED\x1b', "rbd:PLANTED:key=PLANTED", "PLANTED--incoming"]
+        paths = [f"{back}/{key}" for key in "state script hotplug-error hotplug-status frontend domain params".split()]
+        paths += [f"{guest.home}/{key}" for key in ("name", "vm", "domid", "control/shutdown", "data/state",
+                  "device/PLANTED/PLANTED/state", "device/vif/987654321/state", "error/device/vif/0/error")]
+        paths += [f"/vm/{vm_uuid}/name", f"/tool/{long_name}/{long_name}", "/local/domain/987654321/PLANTED"]
+        for value in values:
+            for path in paths:
+                tool.call(Type.WRITE, path, value)
+            guest.call(Type.WRITE, f"{front}/state", value)
+        for number in range(520):  # Splits the directory.
+            tool.call(Type.WRITE, f"/PLANTED/PLANTED{number}", "")
+        for client in (guest, tool):
+            for path in ("/PLANTED/x", "data/PLANTED", "@PLANTED", "/PLANTED.PLANTED/ = PLANTED", "/a//PLANTED"):
+                client.call(Type.WATCH, path, "PLANTED", check=False)
+                client.call(Type.WRITE, path, "PLANTED", check=False)
+            for end in "TF":
+                options = {"transaction": int(client.call(Type.TRANSACTION_START)), "check": False}
+                node = f"{guest.home}/data/PLANTED"
+                for request in ((Type.READ, node), (Type.DIRECTORY, f"{guest.home}/data"), (Type.GET_PERMS, node),
+                                (Type.READ, "/PLANTED x"), (Type.SET_PERMS, node, "PLANTED"),
+                                (Type.WRITE, node + "2", long_name)):
+                    client.call(*request, **options)
+                host.write(node, f"PLANTED{uuid.uuid4()}")
+                client.call(Type.TRANSACTION_END, end, **options)
+        host.sync()
+        host.vxs("pin", "add", "PLANTED")
+        hashes = set(host.git("rev-list", "--all").split())
+        hashes |= {line[:40] for line in host.git("ls-tree", "-rt", "--format=%(objectname) %(path)", "main").splitlines()
+                   if line.endswith(("PLANTED", "params"))} - {object_id(b"blob", b"\n").hex()}
+        secrets = ["PLANTED", "987654321", "fe:dc:ba", vm_uuid[:13], str(host.dir),
+                   (host.dir / "boot-id").read_text().strip(), hashlib.sha256(long_name.encode()).hexdigest()]
+        for arguments in ([], [f"dom{guest.domid}"]):
+            self.assertIn("PLANTED-vm", self.report(*arguments))
+            contents = self.contents()
+            self.assertEqual([text for text in secrets if text.encode() in contents], [])
+            self.assertEqual(hashes & {each.decode() for each in re.findall(rb"[0-9a-f]{40}", contents)}, set())
+            self.assertIn(b"Conflicts-With", contents)
+            for bucket, name in re.findall(r"~(\w\w)/([\w-]+)", self.vxs("git", "ls-tree", "-r", "main")):
+                self.assertEqual(bucket, hashlib.sha256(name.encode()).hexdigest()[:2])
+
+    def test_fields_of_the_host_and_of_later_versions_are_absent(self):
+        self.host.boot()
+        self.host.sync()
+        self.host.shut_down()
+        message = """PLANTED
+
+Seq: 90
+Domain: 0
+Connection: 3 host=PLANTED pid=5 uid=987654321 new=PLANTED command=xenstorePLANTED
+Started-By: login=987654321 unit=PLANTED.service pid=4 command=socket-987654321
+Request: write /a <omitted> 2000 bytes 987654321abc ×118
+Request: PLANTED /a PLANTED
+Request: perms /a PLANTED
+Step: read /a PLANTED
+Step: PLANTED /a
+Overwrote: seq=1 domain=0 path=/PLANTED
+Became-Directory: /PLANTED
+Domain-Event: refused PLANTED /PLANTED PLANTED quota=PLANTED new=PLANTED
+Reason: PLANTED low disk space; PLANTED
+Boot: PLANTED
+PLANTED: PLANTED
+"""
+        files = {"PLANTED": "PLANTED", "stale": "5 /PLANTED", "releaseDomain": "n0",
+                 "domains/~0xx/5": "incarnation 1\nuuid PLANTED\nshutdown PLANTED reason-987654321\nPLANTED 1",
+                 "watch-log": "# start=0 previous=0 parts=0 room=1 new=PLANTED\nPLANTED\n"
+                              "5 1.000000 watch /a depth=987654321 host=PLANTED tool=PLANTED command=PLANTED"}
+        stream = ("commit refs/heads/main\ncommitter PLANTED <PLANTED@PLANTED> 4000000000 +0000\n"
+                  f"data <<END\n{message}END\nfrom refs/heads/main^0\n")
+        stream += "".join(f"M 644 inline .special/{name}\ndata <<END\n{text}\nEND\n" for name, text in files.items())
+        git(self.host.history, "fast-import", "--quiet", input=stream.encode())
+        self.report()
+        self.assertIn(b"Seq: 90", self.contents())
+        self.assertNotRegex(self.contents(), b"PLANTED|987654321")
+
+    def test_races_remain_visible(self):
+        host = self.host
+        host.boot()
+        guest, first, second = host.start_vm("web"), self.client("first"), self.client("second")
+        for client, value in ((first, 1), (first, 2), (second, 2)):
+            client.call(Type.WRITE, "/count", "x" * 60 + str(value))
+        guest.call(Type.READ, "/count", check=False)
+        first.call(Type.SET_PERMS, "/count", "r0")
+        first.call(Type.WRITE, "/gone/a", 1)
+        first.call(Type.RM, "/gone")
+        second.call(Type.WRITE, "/gone/b", 1)
+        second.call(Type.WRITE, "/eth0.100", 1, check=False)
+        first.call(Type.WRITE, "/ready", 1)
+        second.call(Type.WATCH, "/ready", "t")
+        host.sync()
+        key = self.report()
+
+        def races(source):
+            lines = self.vxs("--json", "--trust-index", "log", "--graph", "/", source=source).splitlines()
+            return [(entry["seq"], entry["op"], [(race["kind"], race["seq"]) for race in entry["races"]])
+                    for entry in (json.loads(line) for line in lines if line.startswith("{")) if "seq" in entry]
+        self.assertEqual(races(self.file), races(host.history))
+        log = self.vxs("log", "/")
+        self.assertRegex(log, rf"{key['second']}: write /{key['count']} (withheld-\d+)→\1\n")
+        self.assertRegex(log, rf"{key['first']}: write /{key['count']} (withheld-\d+)→(?!\1\n)")
+        self.assertRegex(log, rf"{key['second']}.* watch /{key['ready']}")
+        rejected = re.search(rf"(\d+).* /{key['eth0.100']}\. ", log)[1]
+        self.assertRegex(self.vxs("show", rejected), r"invalid\s+path")
+
+    def test_queries_claim_nothing_about_omitted_vms(self):
+        self.host.boot()
+        self.host.start_vm("good")
+        self.host.start_vm("bad", connects=False)
+        self.host.sync()
+        self.assertEqual(self.report("good")["good"], "vm-1")
+        self.assertNotIn(b"/domain/2", self.contents())
+        self.vxs("why", "vm-1")
+        for query in (["why"], ["why", "dom2"], ["log", "/local/domain/2"], ["ls", "/local/domain/2"]):
+            self.assertIn("covers only dom1", self.vxs(*query, status=(1, 5)))
+
+    def test_aged_store_of_a_stopped_daemon(self):
+        copy_aged_store(self.host.state)
+        self.report("--until", "30d", "--keep", "/aged")
+        self.contents()
+        self.assertRegex(self.vxs("log", "/aged/day"), r"(?s)write /aged/day .*missing after #.*older history")
+        self.assertIn("aborted", self.vxs("log", "--failed"))
+        self.report("aged180")
+        self.assertIn(b"daemon: unavailable", self.contents())
+        self.vxs("why", "vm-1")
+
+    def test_host_without_a_history(self):
+        self.report()
+        self.assertIn(b"problem: daemon-down", gzip.decompress(self.file.read_bytes()))
+        self.assertIn("no history", self.vxs("log", status=(3,)))
+
+
+class RecipientTest(Fixture):
+    def setUp(self):
+        super().setUp()
+        (self.dir / "dump").write_text('/tool = "1"\n')
+        self.vxs("ingest", self.dir / "dump", "-o", self.dir / "original", source="")
+        self.vxs("report", "-o", self.file, source=self.dir / "original")
+        with tarfile.open(self.file) as archive:
+            self.members = {each.name: archive.extractfile(each).read() for each in archive}
+
+    def repack(self, members, kind=tarfile.REGTYPE):
+        with tarfile.open(self.file, "w:gz", format=tarfile.USTAR_FORMAT) as archive:
+            for name, data in (self.members | members).items():
+                member = tarfile.TarInfo(name)
+                member.size, member.type = len(data), kind if name in members else tarfile.REGTYPE
+                archive.addfile(member, io.BytesIO(data))
+
+    def test_only_the_pack_and_refs_are_used(self):
+        names = ["config", "HEAD", "hooks/x", "objects/info/alternates", "vxenstored/socket", "vxenstored/index/x",
+                 "objects/pack/pack-report.idx", "../escaped", "../../escaped"]
+        self.repack({name: b"[hostile\n" for name in [f"{self.dir}/escaped", *(HISTORY + each for each in names)]})
+        self.assertNotIn("hostile", self.vxs("--trust-index", "log") + self.vxs("git", "fsck"))
+        self.assertEqual(list(self.dir.rglob("escaped")), [])
+        for kind in (tarfile.SYMTYPE, tarfile.LNKTYPE, tarfile.FIFOTYPE):
+            self.repack({HISTORY + "shallow": b""}, kind)
+            self.assertIn("not a regular file", self.vxs("log", status=(3,)))
+
+    def test_bombs_and_damage_are_rejected(self):
+        trees = [b""]
+        for _ in range(60):
+            trees.append(b"".join(b"40000 %c\0" % name + object_id(b"tree", trees[-1]) for name in b"ab"))
+        for pack in (make_pack([(2, tree) for tree in trees]), make_pack([(2, tree) for tree in trees[::-1]]),
+                     make_pack([(3, bytes(5 << 20))]), make_pack([(6, b"x")]), self.members[PACK][:-1], b""):
+            self.repack({PACK: pack})
+            self.assertIn("damaged or too large", self.vxs("ls", "/", status=(3,)))
+        member = tarfile.TarInfo("vxs-report/summary.txt")
+        for member.size, text in ((1 << 32, "too large"), (100, "truncated")):
+            self.file.write_bytes(gzip.compress(member.tobuf()))
+            self.assertIn(text, self.vxs("log", status=(3,)))
+
+    def test_restore_refuses_every_form(self):
+        unpacked, clone = self.unpack(), self.dir / "clone"
+        subprocess.run(["git", "clone", "-q", "--mirror", "--no-local", unpacked, clone], check=True,
+                       env=os.environ | {"GIT_DEFAULT_REF_FORMAT": "files"})
+        git(clone, "update-ref", "refs/heads/main", "main^")
+        with SimulatedHost() as host:
+            host.boot()
+            for source in (self.file, unpacked, clone):
+                for options in ([], ["--apply"]):
+                    result = host.vxs("-R", source, "restore", "/tool", "--at", "HEAD", *options, check=False)
+                    self.assertIn("cannot use a report", result.stderr)
+
+    def test_web_unpacks_once_and_leaves_nothing_if_killed(self):
+        with subprocess.Popen([BUILD / "tools/vxs", "-R", self.file, "--json", "web"], env=self.environment,
+                              stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as server:
+            try:
+                url = json.loads(server.stdout.readline())["url"]
+                self.file.write_text("no longer a report")
+                request = urllib.request.Request(url.split("#")[0] + "api/log",
+                                                 headers={"Authorization": "Bearer " + url.split("token=")[1]})
+                with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
+                    self.assertRegex(response.read(), rb"(?s)commit/v1.*this report covers")
+            finally:
+                server.kill()
+        wait_until(lambda: not any(self.tmp.iterdir()), "the directory is removed")
+
+    def test_special_files_in_a_copy_do_not_block(self):
+        for name in ("vxenstored/missing", "vxenstored/disk-size", "packed-refs", "objects/info/alternates"):
+            copy = self.unpack()
+            (copy / name).parent.mkdir(exist_ok=True)
+            os.mkfifo(copy / name)
+            for query in (["log"], ["status"], ["status", "--history"], ["fsck"], ["git", "log"]):
+                self.assertIn("not a regular file", self.vxs(*query, source=copy, status=(3,)))
+
+    def test_forged_commits_neither_loop_nor_control_the_terminal(self):
+        copy, forged = self.unpack(), "ab" * 20
+        commit = git(copy, "cat-file", "commit", "main").replace(b"Reason: ", b"Reason: \x1b[2J")
+        (copy / "refs/heads/main").write_bytes(git(copy, "hash-object", "-w", "-t", "commit", "--stdin", input=commit))
+        self.assertIn(r"covers \x1b[2J", self.vxs("log", source=copy))
+        commit = re.sub(rb"parent \w+", b"parent " + forged.encode(), commit)
+        (copy / "objects/ab").mkdir(exist_ok=True)
+        (copy / "objects/ab" / forged[2:]).write_bytes(zlib.compress(b"commit %d\0" % len(commit) + commit))
+        (copy / "refs/heads/main").write_text(forged + "\n")
+        for query in (["show"], ["show", "HEAD"], ["--trust-index", "log"], ["why"], ["ls", "/"]):
+            self.assertIn("hash mismatch", self.vxs(*query, source=copy, status=(3,)))
+
+    def test_other_archives_get_advice(self):
+        self.members = {}
+        self.repack({"history.git/HEAD": b""})
+        self.assertIn("unpack it", self.vxs("log", status=(3,)))
+        (self.dir / "original/refs").rename(self.dir / "refs")
+        self.assertIn("refs is missing", self.vxs("log", source=self.dir / "original", status=(3,)))
+
+
+if __name__ == "__main__":
+    unittest.main()
