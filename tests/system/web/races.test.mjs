@@ -1,8 +1,10 @@
 // Tests the Transactions view and the graph against a real daemon, with clients that race in a
 // known order.
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
+import { promisify } from 'node:util';
 import {
   assertAccessible,
   eventually,
@@ -247,9 +249,13 @@ test("repeats never collapse across another client's change to the node", async 
 
 test('a suspicion is shown in the list, the lanes, the panel and the log', async () => {
   let row;
-  let count = 0;
+  // The other clients share this process, and a suspicion needs two.
+  const script = () =>
+    promisify(execFile)('sh', ['-c', 'for i in 1 2 3; do xenstore-write /close $i; done'], {
+      env: daemon.environment,
+    });
   await eventually('two writes within 100 ms', async () => {
-    await Promise.all([xl, libvirtd].map((client) => client.write('/close', ++count)));
+    await Promise.all([script(), script()]);
     [row] = await query('log', '--races', '/close');
     return row?.races;
   });
@@ -272,7 +278,7 @@ test('watches, refusals and omissions are in order with the changes', async () =
   await xl.rm('/job');
   await load('log?path=/job');
   await see('.change', 'create');
-  const rows = await query('log', '/job');
+  const rows = await query('log', '--graph', '/job');
   assert.deepEqual(
     rows.map(({ op }) => op),
     ['rm', 'unwatch', 'refused', 'watch', 'create'],
@@ -316,7 +322,7 @@ test('search finds a node by its name, and opens a commit by its ID', async () =
   await see('aside h2', `#${seq}`);
 });
 
-test('the list states where its search for suspicions ends, and can extend it', async () => {
+test('the search for suspicions extends to the whole history', async () => {
   for (let i = 0; i < 5000; ++i) await xl.write('/flood', i);
   await load('transactions');
   await page.getByText('Search the whole history').click();

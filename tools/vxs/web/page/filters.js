@@ -75,7 +75,11 @@ export function Filters({ route, names, children }) {
         `
       }
       <button>Apply</button>
-      ${names.some((name) => filter[name]) ? html`<a href=${routeUrl(route.view)}>Clear</a>` : html`<a href=${urlWith({ path: '/' })}>Show watches</a>`}
+      ${
+        names.some((name) => filter[name])
+          ? html`<a href=${routeUrl(route.view)}>Clear</a>`
+          : html`<a href=${urlWith({ path: '/' })}>Show watches</a>`
+      }
       ${children}
       <${Command} name="log" options=${{ graph: true, ...options }} operands=${[path]} />
     </form>

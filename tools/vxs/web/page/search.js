@@ -109,7 +109,7 @@ export function Search({ route }) {
       ${
         isPath &&
         html`
-          <${ChangeResults} title="Changes at or below this path" query=${{ path: text }}
+          <${ChangeResults} title="Changes at or below this path" query=${{ path: text, graph: 1 }}
             route=${route} />
         `
       }
@@ -117,7 +117,7 @@ export function Search({ route }) {
       ${
         !isPath &&
         html`
-          <${ChangeResults} title="Changes by this VM or command" query=${{ by: text }}
+          <${ChangeResults} title="Changes by this VM or command" query=${{ by: text, graph: 1 }}
             route=${route} />
         `
       }

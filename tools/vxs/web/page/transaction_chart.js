@@ -260,7 +260,9 @@ const Legend = ({ visible }) => html`
       .filter((kind) => visible.some((mark) => mark.kind === kind))
       .map(
         (kind) => html`
-        <span><i class=${`mark is-${kind}`}>${kinds[kind][0]}</i>${kinds[kind][1].toLowerCase()}</span>
+        <span>
+          <i class=${`mark is-${kind}`}>${kinds[kind][0]}</i>${kinds[kind][1].toLowerCase()}
+        </span>
       `,
       )}
     <span><i class="retry" />retry (inferred)</span>

@@ -88,7 +88,9 @@ export const Races = ({ row }) =>
 /// Rows for the panel's description list, like the next two components.
 export const WatchFacts = ({ row }) => html`
   <dt>Watched</dt>
-  <dd>${row.paths.map((path) => html`<div><${NodeLogLink} path=${path} seq=${row.seq} /></div>`)}</dd>
+  <dd>
+    ${row.paths.map((path) => html`<div><${NodeLogLink} path=${path} seq=${row.seq} /></div>`)}
+  </dd>
   <dt>Connection</dt>
   <dd>
     <${RegisteredWatches} key=${row.seq} at=${row.seq} by=${row.client}>${row.connection}<//>

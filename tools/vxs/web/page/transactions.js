@@ -1,7 +1,7 @@
 // The Transactions view: a chart of the changes around the selected one, and a list of the failed
-// attempts and races in the whole time range.
+// attempts, races and open transactions.
 import { OutcomeTag } from './changes.js';
-import { isExternalRepository, isReport, usePeriodicRefresh, useQuery } from './client.js';
+import { isExternalRepository, usePeriodicRefresh, useQuery } from './client.js';
 import { filterOf, Filters } from './filters.js';
 import { html, useEffect, useLayoutEffect, useRef, useState } from './preact.js';
 import { chainOf, collisionsOf, isAttempt, kindOf } from './races.js';
@@ -82,7 +82,7 @@ function Fate({ last: { has_succeeded: succeeded } }) {
   if (succeeded) return html`<b class="outcome-tag is-committed">✓ retry succeeded</b>${' '}`;
   return (
     succeeded === false &&
-    html`<b class="outcome-tag gave-up" title="No successful retry was recorded">never succeeded</b>${' '}`
+    html`<b class="outcome-tag gave-up" title="As far as recorded">never succeeded</b>${' '}`
   );
 }
 
@@ -118,26 +118,14 @@ function QueryState({ query: { error, note, isComplete } }) {
   );
 }
 
-/// Suspicions and notes are not indexed, so only about this many records are searched at first.
-const recentRecords = 4000;
-
 function Races({ filter, route }) {
   const [limit, setLimit] = useState(200);
-  const [searchesAll, setSearchesAll] = useState(isReport() || Boolean(filter.since));
-  const newest = useQuery(
-    searchesAll ? null : 'log',
-    { ...filter, limit: 1 },
-    { isBackground: true },
-  );
-  const start = 1000 * Math.round(((newest.rows[0]?.seq ?? 0) - recentRecords) / 1000);
+  // Without a start, vxs searches only the recent part of a long history for suspicions and notes.
+  const [since, setSince] = useState(filter.since);
   const queries = [
     useQuery('log', { ...filter, failed: 1, limit }),
     useQuery('log', { ...filter, overwrites: 1, limit }),
-    useQuery(
-      searchesAll || newest.isComplete ? 'log' : null,
-      { ...filter, races: 1, since: start > 0 ? start : filter.since, limit },
-      { isBackground: true, keepsRows: true },
-    ),
+    useQuery('log', { ...filter, races: 1, since, limit }, { isBackground: true, keepsRows: true }),
   ];
   // An overwrite is in two of the results, and its copies form one group.
   const groups = groupAttempts(queries.flatMap((query) => query.rows));
@@ -145,15 +133,6 @@ function Races({ filter, route }) {
   return html`
     <section class="races">
       <h2>Failed attempts and races <small>${groups.length}${hasMore && '+'}</small></h2>
-      ${
-        start > 0 &&
-        html`
-          <p class="placeholder">
-            Races outside transactions are listed only after #${start}.${' '}
-            <button onClick=${() => setSearchesAll(true)}>Search the whole history</button>
-          </p>
-        `
-      }
       ${groups.map(
         (attempts) => html`<${Race} key=${attempts[0].seq} attempts=${attempts} route=${route} />`,
       )}
@@ -163,6 +142,11 @@ function Races({ filter, route }) {
       }
       ${queries.map((query) => html`<${QueryState} query=${query} />`)}
       <${Expired} ranges=${queries.flatMap((query) => query.expired)} />
+      ${
+        !since &&
+        !isExternalRepository() &&
+        html`<button class="more" onClick=${() => setSince('0')}>Search the whole history</button>`
+      }
     </section>
   `;
 }
@@ -172,11 +156,11 @@ const maxOpenTransactions = 50;
 /// The daemon's open transactions, oldest first. The history has them only once they have ended,
 /// and the daemon can select them only by client.
 function OpenTransactions({ by }) {
-  const { rows, error } = useQuery(
-    'top',
-    { grouping: 'transactions', by, limit: maxOpenTransactions },
-    { isBackground: true },
-  );
+  const { rows, error } = useQuery('top', {
+    grouping: 'transactions',
+    by,
+    limit: maxOpenTransactions,
+  });
   usePeriodicRefresh(true);
   if (error) return html`<p class="note">Open transactions are unknown: ${error.message}</p>`;
   if (rows.length === 0) return null;

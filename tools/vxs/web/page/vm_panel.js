@@ -80,7 +80,9 @@ function Device({ device, isOpen }) {
     <details class="device" open=${isOpen}>
       <summary>
         <b>${device.name}</b>${' '}
-        <span class=${outcome}>${outcome === 'not_reached' ? 'setup interrupted' : outcome.replace('_', ' ')}</span>
+        <span class=${outcome}>
+          ${outcome === 'not_reached' ? 'setup interrupted' : outcome.replace('_', ' ')}
+        </span>
         ${
           outcome === 'connected' &&
           connectDuration !== null &&
