@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
+#include <nlohmann/json.hpp>
 
 #include "store/history/format/credential_names.hh"
 #include "tests/integration/tools/vxs/fixture.hh"
