@@ -195,8 +195,12 @@ class ReportWriter {
         "Words such as vm-1, node-2, program-3 and withheld-4 are placeholders, and so are all "
         "UUIDs.\n"
         "Open it with 'vxs -R REPORT log' or 'vxs -R REPORT web', where REPORT is the archive.\n";
-    const std::vector<std::string> commands{"why " + vm_operand_, "vms -n 30", "top conflicts",
+    const std::vector<std::string> commands{"why " + vm_operand_,
+                                            "vms -n 30",
+                                            "top conflicts",
+                                            "log --races -n 50",
                                             "log --failed -n 50",
+                                            "log --op refused -n 50",
                                             "log --graph -n 200 " + vm_operand_};
     for (const std::string& command : commands) {
       const auto captured = VXS_TRY(capture_command(command, common, (*unpacked)->path()));

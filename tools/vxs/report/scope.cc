@@ -165,6 +165,8 @@ class ScopeSelector {
       if (is_before || commit.second_parent.is_null()) return {};
       oldest_base_ =
           std::min(oldest_base_, message.base_used.value_or(message.base_seq.value_or(commit.seq)));
+      if (is_link)
+        attempts_.insert(message.details.retry ? message.details.retry->first : commit.seq);
       if (message.conflict) collisions_.insert(message.conflict->seq.value_or(0));
       return {};
     };
@@ -195,6 +197,7 @@ class ScopeSelector {
         collisions_.lower_bound(message.range ? message.range->first : commit.seq());
     if (scope_.domains.empty() || !message.domain || commit.parents.empty() ||
         scope_.domains.contains(message.domid().value_or(0)) ||
+        (message.details.retry && attempts_.contains(message.details.retry->first)) ||
         (collision != collisions_.end() && *collision <= commit.seq()) ||
         std::ranges::any_of(contested_paths(message), has_node))
       return true;
@@ -216,6 +219,7 @@ class ScopeSelector {
   bool has_start_;  ///< The user has chosen the start of `range_`.
   ReportScope scope_;
   std::set<Seq> collisions_;  ///< The records that made a selected transaction fail.
+  std::set<Seq> attempts_;    ///< The first attempts of the selected failed transactions.
   Seq oldest_base_ = 0;
   std::optional<store::WatchLogHeader> watch_log_;
 };
