@@ -188,6 +188,10 @@ std::string commit_author(const reader::HistoryCommit& commit, reader::VmLabels&
   const reader::CommitView view(commit);
   const store::MessageParts& parts = view.parts();
   if (parts.by_daemon || !parts.origin.command.empty()) return store::format_actor(parts);
+  // Version 0.3.0 drops the client of a refusal that it finds in a later version's journal.
+  if (parts.origin.domid == 0 && commit.event() == store::Op::kRefused &&
+      !commit.message.connection.id)
+    return "dom0";
   return parts.origin.domid == 0 ? "dom0 kernel" : labels.label(commit, parts.origin.domid);
 }
 
