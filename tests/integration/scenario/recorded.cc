@@ -27,11 +27,8 @@ class Recording : public ::testing::Environment {
       if (i < healthy.size()) run_start(healthy[i]);
       if (i < failing.size()) run_start(failing[i]);
     }
-    // The daemon records the repeated refusals of perms1 after a delay. They must not come last.
-    ASSERT_TRUE(support::eventually([&] {
-      return host_->vxs({"log", "--oneline"}).out.find("times: permission denied") !=
-             std::string::npos;
-    }));
+    // A query makes the daemon count the omitted refusals of perms1, which must not come last.
+    host_->wait_for_history();
     simulate_events(*host_, vms_);
     host_->advance_clock(600);
     host_->wait_for_history();
