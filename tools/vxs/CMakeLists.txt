@@ -45,6 +45,7 @@ vxs_library(vxs_tool
     commits/log_text.cc
     commits/matching_watches.cc
     commits/refusal_format.cc
+    commits/refusal_summary.cc
     commits/transaction.cc
     commits/watch_matcher.cc
     selection/author_filter.cc

@@ -10,7 +10,7 @@
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/requests.hh"
 #include "store/xen/device.hh"
-#include "tools/vxs/commits/refusal_format.hh"
+#include "tools/vxs/commits/refusal_summary.hh"
 #include "tools/vxs/output/display.hh"
 
 namespace vxs::tools {

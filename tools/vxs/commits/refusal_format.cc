@@ -11,40 +11,6 @@
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
-namespace {
-
-bool has_invalid_path(const store::Refusal& refusal) {
-  return refusal.error == "EINVAL" && !refusal.path.empty() &&
-         canonical_path(refusal.path).value_or("") != refusal.path;
-}
-
-std::string refusal_reason(const store::Refusal& refusal) {
-  if (refusal.quota.empty()) {
-    if (refusal.is_denial()) return "permission denied";
-    if (refusal.error == "EEXIST") return "already exists";
-    if (has_invalid_path(refusal)) return "invalid path";
-    return refusal.error == "EINVAL" ? "invalid argument" : "error";
-  }
-  if (refusal.quota == "unknown") return "quota exceeded";
-  return fmt::format("'{}' quota{} exceeded", protocol::escaped(refusal.quota),
-                     refusal.limit == 0 ? "" : fmt::format(" of {}", refusal.limit));
-}
-
-}  // namespace
-
-std::string describe_refusal(const store::Refusal& refusal,
-                             const store::reader::HistoryCommit& commit,
-                             store::reader::VmLabels& labels) {
-  if (refusal.is_omission()) {
-    return fmt::format("{} omitted under {}", plural(refusal.count, "refused request"),
-                       labels.path(commit, protocol::escaped(refusal.path)));
-  }
-  std::string text = protocol::escaped(refusal.request);
-  if (!refusal.path.empty()) text += ' ' + labels.path(commit, protocol::escaped(refusal.path));
-  text += refusal.count == 1 ? " refused" : fmt::format(" refused {} times", refusal.count);
-  return fmt::format("{}: {} ({})", text, refusal_reason(refusal),
-                     protocol::escaped(refusal.error));
-}
 
 std::string describe_omissions(const reader::RefusalOmissions& omissions,
                                reader::VmLabels& labels) {

@@ -10,14 +10,9 @@
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/refusals.hh"
 #include "store/history/reader/vm.hh"
+#include "tools/vxs/commits/refusal_summary.hh"
 
 namespace vxs::tools {
-
-/// Returns one escaped line, such as "WRITE web1:control/shutdown refused 50 times: permission
-/// denied (EACCES)". `commit` is the domain event, and determines the VM name in the path.
-[[nodiscard]] std::string describe_refusal(const store::Refusal& refusal,
-                                           const store::reader::HistoryCommit& commit,
-                                           store::reader::VmLabels& labels);
 
 /// Returns a note such as "at least 12 refused requests were omitted, most recently from web1
 /// (#80)".
