@@ -51,6 +51,7 @@ vxs_library(vxs_tool
     commits/matching_watches.cc
     commits/race_format.cc
     commits/refusal_format.cc
+    commits/refusal_summary.cc
     commits/transaction.cc
     commits/watch_entry.cc
     commits/watch_matcher.cc
