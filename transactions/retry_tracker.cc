@@ -8,13 +8,18 @@ namespace vxs::transactions {
 
 void RetryTracker::add_conflict(const Branch& branch, Seq seq, TxId next_id, std::int64_t now_us) {
   if (branch.log().empty()) return;
+  add_conflict(Attempt{.retry = branch.retry()}, branch.log().front().operation, seq, next_id,
+               now_us);
+}
+
+void RetryTracker::add_conflict(const Attempt& attempt, const Operation& first, Seq seq,
+                                TxId next_id, std::int64_t now_us) {
   if (conflicts_.size() == kMaxConflicts) conflicts_.pop_back();
   store::RetryLink link{.previous = seq, .first = seq, .attempt = 2};
-  if (branch.is_retry()) {
-    link.first = branch.retry().first;
-    link.attempt = branch.retry().attempt + 1;
+  if (attempt.retry.previous != 0) {
+    link.first = attempt.retry.first;
+    link.attempt = attempt.retry.attempt + 1;
   }
-  const Operation& first = branch.log().front().operation;
   conflicts_.insert(conflicts_.begin(), {.link = link,
                                          .deadline_us = now_us + kWindowUs,
                                          .path_hash = PathHash::of(first.path).value(),
@@ -23,8 +28,13 @@ void RetryTracker::add_conflict(const Branch& branch, Seq seq, TxId next_id, std
 }
 
 store::RetryLink RetryTracker::take(const Branch& branch, const Operation& first) {
+  if (conflicts_.empty()) return {};
+  return take(Attempt{.id = branch.id(), .started_us = branch.started_us()}, first);
+}
+
+store::RetryLink RetryTracker::take(const Attempt& attempt, const Operation& first) {
   const auto found = std::ranges::find_if(conflicts_, [&](const FailedAttempt& failed) {
-    return branch.id() >= failed.next_id && branch.started_us() <= failed.deadline_us &&
+    return attempt.id >= failed.next_id && attempt.started_us <= failed.deadline_us &&
            first.kind == failed.kind && PathHash::of(first.path).value() == failed.path_hash;
   });
   if (found == conflicts_.end()) return {};
