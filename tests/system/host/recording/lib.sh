@@ -107,10 +107,10 @@ store() { "xenstore-$1" "${@:2}"; }
 
 # fails REGEX COMMAND...: the command must fail, for the reason that REGEX describes.
 fails() {
-  local status=0
+  local status=0 file=/run/output.$BASHPID
   echo "\$ ${*:2}"
-  "${@:2}" >/run/output.$BASHPID 2>&1 || status=$?
-  output=$(</run/output.$BASHPID)
+  "${@:2}" >"$file" 2>&1 || status=$?
+  output=$(<"$file")
   echo "$output"
   echo "$output" >/run/last-failure
   check 'the command fails' test $status != 0
