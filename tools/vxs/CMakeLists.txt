@@ -8,8 +8,10 @@ vxs_library(vxs_ingest
     ingest/input.cc
     ingest/log_event.cc
     ingest/log_time.cc
+    ingest/logged_steps.cc
     ingest/replay.cc
     ingest/trace_log.cc
+    ingest/watch_table.cc
   LINK vxs_history vxs_transactions)
 
 vxs_library(vxs_tool

@@ -62,6 +62,7 @@ std::string format_step(const TransactionStep& step, const Redaction& redaction)
   const Op op = step_op(step.request);
   std::string text = std::string(kOps.name(op)) + ' ';
   protocol::append_escaped(text, step.path);
+  if (step.omitted_bytes == kUnknownStepData) return text;
   if (step.error) {
     text.append(" ").append(protocol::error_name(*step.error));
   } else if (op == Op::kRead || op == Op::kWrite) {

@@ -17,6 +17,8 @@ namespace vxs::store {
 
 /// The limit on the text of one record's `Step:` lines.
 inline constexpr std::size_t kMaxStepLineBytes = 8192;
+/// As TransactionStep::omitted_bytes: an ingested log shows the request, but not its reply.
+inline constexpr std::uint32_t kUnknownStepData = ~std::uint32_t{0};
 
 /// One request in a transaction. It refers to the text of the commit message.
 struct StepTrailer {

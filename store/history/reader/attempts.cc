@@ -90,7 +90,9 @@ std::vector<std::string_view> accessed_paths(const HistoryCommit& commit) {
 }
 
 std::string OmittedAttempts::describe() const {
-  if (!domid) return "failed transactions and overwrites are not recorded in an ingested history";
+  if (!domid)
+    return "ingested input does not show overwrites or the change behind a conflict, and may omit "
+           "reads and aborted transactions";
   return fmt::format(
       "some failed transactions of dom{} were not recorded ({}), starting with #{} at {}", *domid,
       reason, first_seq, format_local_time(start_us));

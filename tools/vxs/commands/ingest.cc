@@ -13,6 +13,8 @@
 #include <memory>
 
 #include "daemon/config/config.hh"
+#include "daemon/config/file.hh"
+#include "daemon/config/options.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
 #include "store/base/time_text.hh"
@@ -39,7 +41,10 @@ struct IngestArguments {
 class NewHistory final : public ingest::HistorySink {
  public:
   /// With `may_number`, an existing "a.git" is avoided by using "a-2.git", and so on.
-  NewHistory(std::string path, bool may_number) : path_(std::move(path)), may_number_(may_number) {}
+  NewHistory(std::string path, bool may_number, std::vector<std::string> redaction_rules)
+      : path_(std::move(path)),
+        may_number_(may_number),
+        redaction_rules_(std::move(redaction_rules)) {}
   NewHistory(const NewHistory&) = delete;
   NewHistory& operator=(const NewHistory&) = delete;
   ~NewHistory() override {
@@ -54,17 +59,21 @@ class NewHistory final : public ingest::HistorySink {
     VXS_TRY(create_directory());
     is_unfinished_ = true;
     // Every change gets its own commit, however fast a guest wrote.
-    const store::HistoryOptions options{.repository = path_,
-                                        .host = "unknown",
-                                        .boot_id = snapshot.boot_id,
-                                        .version = std::string(version()),
-                                        .sync = false,
-                                        .squash_rate = 0,
-                                        .guest_burst_bytes = 0,
-                                        .redact = config::Config().redaction_rules()};
+    const store::HistoryOptions options{
+        .repository = path_,
+        .host = "unknown",
+        .boot_id = snapshot.boot_id,
+        .version = std::string(version()),
+        .sync = false,
+        .squash_rate = 0,
+        .guest_burst_bytes = 0,
+        .redact = redaction_rules_,
+        .record_watches = store::parse_history_source(snapshot.boot_id).has_times()};
     writer_ = VXS_TRY(store::open_history_writer(*env_, options));
+    const store::SystemState no_watches;
     return writer_->add_snapshot(snapshot.tree, 1, snapshot.time_us, 0, 0, 0, snapshot.reason,
-                                 snapshot.domains);
+                                 snapshot.domains,
+                                 {.state = snapshot.has_all_watches ? &no_watches : nullptr});
   }
 
   Result<void> add_gap(Seq seq, std::int64_t time_us, std::string_view reason) override {
@@ -110,10 +119,20 @@ class NewHistory final : public ingest::HistorySink {
 
   std::string path_;
   bool may_number_;
+  std::vector<std::string> redaction_rules_;
   bool is_unfinished_ = false;
   std::unique_ptr<Env> env_ = make_posix_env();
   std::unique_ptr<store::HistoryWriter> writer_;
 };
+
+/// Unlike a query, this rejects invalid files, because a skipped rule would expose secrets.
+Result<std::vector<std::string>> configured_redaction_rules(const CommonOptions& common) {
+  const auto environment = config::process_environment();
+  const auto file = common.config.empty() ? std::nullopt : std::optional(common.config);
+  const auto files = VXS_TRY(config::read_selected_files(file, environment));
+  const auto config = VXS_TRY(config::resolve([](config::Config&) {}, files, environment));
+  return config.redaction_rules();
+}
 
 /// Returns "xenstored-access.git" for "/var/log/xenstored-access.log.2.gz".
 std::string default_output(const std::string& file) {
@@ -174,6 +193,9 @@ Json ingest_json(const std::string& path, const ingest::IngestReport& result,
           {"nodes", result.nodes},
           {"change_count", result.counts.commits},
           {"refusal_count", result.counts.refusals},
+          {"conflict_count", result.counts.conflicts},
+          {"replay_count", result.counts.replays},
+          {"watch_count", result.counts.watches},
           {"gap_count", result.counts.gaps},
           {"restart_count", result.counts.restarts},
           {"start_time", time(result.counts.start_us)},
@@ -187,20 +209,27 @@ void print_ingested(Output& out, const std::string& path, const ingest::IngestRe
   std::string text =
       fmt::format("Ingested {} into {}: ", ingest::format_name(result.source.kind), path);
   text += is_dump ? plural(result.nodes, "node") : plural(counts.commits, "change");
+  if (counts.watches != 0) text += ", " + plural(counts.watches, "watch", "watches");
   for (const auto& [count, noun] :
-       {std::pair(counts.refusals, "refused request"), std::pair(counts.restarts, "restart"),
-        std::pair(counts.gaps, "gap")}) {
+       {std::pair(counts.conflicts, "conflict"), std::pair(counts.refusals, "refused request"),
+        std::pair(counts.restarts, "restart"), std::pair(counts.gaps, "gap")}) {
     if (count != 0) text += ", " + plural(count, noun);
   }
   out.write(text + ".\n");
+  if (counts.replays != 0) {
+    out.write(fmt::format("oxenstored also resolved {} itself, which no client saw.\n",
+                          plural(counts.replays, "conflict")));
+  }
   if (counts.start_us && result.end_us) {
     out.write(fmt::format("The log covers {} to {}.\n",
                           reader::format_local_time(*counts.start_us / kSecondUs * kSecondUs),
                           reader::format_local_time(*result.end_us / kSecondUs * kSecondUs)));
   }
   if (result.source.is_partial && !result.source.has(store::Caveat::kFiltered)) {
-    out.write(is_dump ? "The dump covers only part of the tree.\n"
-                      : "It begins after the start of the daemon, so older nodes are missing.\n");
+    out.write(
+        is_dump
+            ? "The dump covers only part of the tree.\n"
+            : "It begins after the start of the daemon, so older nodes and watches are missing.\n");
   }
   for (const std::string& caveat : result.source.describe_caveats()) {
     out.write("Note: " + caveat + ".\n");
@@ -220,6 +249,12 @@ int run(Context& context, const IngestArguments& arguments) {
     const auto root = canonical_path(arguments.root);
     if (!root) return report(context, root.error());
     options.root = *root;
+  }
+  auto rules = configured_redaction_rules(context.common);
+  if (!rules) {
+    return report(context,
+                  rejected("cannot read the redaction rules: " + rules.error().message,
+                           "correct the configuration, or select another file with --config"));
   }
   std::vector<MappedInput> files;
   std::vector<ingest::Input> inputs;
@@ -245,7 +280,7 @@ int run(Context& context, const IngestArguments& arguments) {
   const bool has_output = !arguments.output.empty();
   const std::string output =
       has_output ? arguments.output : default_output(arguments.files.front());
-  NewHistory history(output, !has_output);
+  NewHistory history(output, !has_output, *std::move(rules));
   ingest::Warnings warnings;
   const auto result = ingest::ingest(inputs, options, history, warnings);
   print_warnings(warnings);
@@ -271,7 +306,8 @@ Command ingest_command() {
       "Create a history from a xenstore-ls dump or another daemon's log\n\n"
       "Reads the output of xenstore-ls, an oxenstored access log or a C xenstored trace log, and "
       "writes a new history for the other commands to query with -R. Needs neither root "
-      "nor a daemon. To create a store from a migration stream, use 'vxs import' instead.");
+      "nor a daemon. Applies the redaction rules of the configuration. To create a store from a "
+      "migration stream, use 'vxs import' instead.");
   IngestArguments& arguments = command.runs<IngestArguments>(run);
   command
       .add("FILE", &arguments.files,

@@ -152,6 +152,12 @@ class DetailsText {
       write_hanging(
           out_, {Colour::kDim, "Its start time, reads, retries and overwrites were not recorded."},
           0);
+    } else if (commit_.source().kind == store::HistorySource::Kind::kAccessLog) {
+      write_hanging(out_,
+                    {Colour::kDim,
+                     "It may have started earlier: by default, an access log omits the start, "
+                     "reads and ENOENT. Overwrites are unknown."},
+                    0);
     }
     return {};
   }

@@ -81,6 +81,9 @@ std::string WatchFormatter::path(const store::WatchEvent& watch) {
 
 std::string WatchFormatter::omission(const store::WatchEvent& event) {
   if (event.kind == store::WatchEvent::Kind::kLost) {
+    if (commit_.source().is_ingested()) {
+      return "the log may lack watches, such as those that predate it, and the end of others";
+    }
     return fmt::format("some watches from around #{} or earlier were not recorded", event.seq);
   }
   if (event.kind != store::WatchEvent::Kind::kOmit) return {};

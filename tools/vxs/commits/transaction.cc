@@ -113,6 +113,9 @@ Result<StyledText> describe_outcome(const reader::HistoryCommit& commit, reader:
     return StyledText{Colour::kRed, fmt::format("{} gave another domain the same name ({})",
                                                 cause->describe(), cause->path)};
   }
+  if (cause && cause->path.empty() && commit.source().is_ingested()) {
+    return StyledText{Colour::kRed, "conflict (EAGAIN); the log does not show the cause"};
+  }
   if (const auto& conflict = commit.message.conflict; conflict && cause) {
     return StyledText{Colour::kRed,
                       fmt::format("{} {} conflicts with {}", conflict->request,
@@ -172,7 +175,7 @@ Result<Json> transaction_json(const reader::HistoryCommit& commit, reader::VmLab
   if (!commit.message.transaction) return Json();
   const store::DetailTrailers& details = commit.message.details;
   const auto overwritten = VXS_TRY(find_overwritten(commit, labels));
-  Json overwrites = details.started_us ? Json::array() : Json();
+  Json overwrites = details.started_us && !commit.source().is_ingested() ? Json::array() : Json();
   for (const Collision& collision : overwritten) overwrites.push_back(collision.json());
   const bool is_merge = VXS_TRY(was_merged(labels.repository(), commit));
   const auto& retry = details.retry;

@@ -192,6 +192,13 @@ bool reports_lost_messages(std::string_view body) {
   return has("rate-limiting") || (body.starts_with("Suppressed ") && has("xenstored"));
 }
 
+/// Returns the request that failed with `error`, given that the log omits it.
+std::string_view unlogged_request(std::string_view error, TxId transaction) {
+  if (error == "EQUOTA") return transaction == 0 ? "TRANSACTION_START" : "READ";
+  if (error == "E2BIG") return "DIRECTORY";
+  return error == "EACCES" ? "READ" : "unknown";
+}
+
 class AccessLogParser {
  public:
   explicit AccessLogParser(LogContext& context)
@@ -225,16 +232,22 @@ class AccessLogParser {
     TxId transaction = 0;
     std::int64_t time_us = 0;
     std::optional<EventQueue::Id> event;
+    bool is_invalid = false;
   };
   struct ClientState {
     std::optional<LastRequest> request;
     TxId replayed = 0, replay = 0;  // The latest replay of a transaction.
+    /// The event for a "t end" line, which is an abort unless a commit or conflict follows at once.
+    std::optional<EventQueue::Id> end;
+    std::string replayed_request, replayed_path;  // The last request of the replay.
   };
 
   void handle_other(const Message& message) {
     if (message.is_from_daemon && message.body.ends_with("Live update begin")) {
       last_socket_ = 0;
       is_live_update_ = true;
+      // The sockets keep their watches, but get new numbers.
+      if (context_.clock.last_us() != 0) push(Kind::kWatchesLost, {});
     } else if (reports_lost_messages(message.body)) {
       queue_.push_gap(line_, "the system log dropped messages");
     } else if (message.is_from_daemon &&
@@ -250,16 +263,26 @@ class AccessLogParser {
       // The first event of a watch shows that it was registered.
       auto& request = state_of(record.client).request;
       if (request && request->name == "WATCH") {
-        request.reset();
+        if (requested_path(record.data, record.client.domid) == request->path) request.reset();
       } else if (trim(record.data).starts_with("@releaseDomain")) {
         push(Kind::kNotified, record.client, 0);
       }
     } else if (operation == "error") {
       handle_error(record, trim(record.data));
     } else if (operation == "commit" || operation == "coalesce") {
+      cancel_abort(record);
       push(Kind::kCommit, record.client, record.transaction);
     } else if (operation == "conflict") {
-      abort(record.client, record.transaction);
+      cancel_abort(record);
+      cancel_assumed_commit(record.client, record.transaction);
+      state_of(record.client).replayed_path.clear();
+    } else if (operation == "t start") {
+      state_of(record.client).request.reset();
+      push(Kind::kBegin, record.client, record.transaction);
+    } else if (operation == "t end") {
+      if (census_.is_unfiltered() && context_.lines.peek()) {
+        state_of(record.client).end = push(Kind::kAbort, record.client, record.transaction);
+      }
     } else if (operation == "newconn") {
       handle_connect(record.client);
     } else if (operation == "endconn") {
@@ -292,50 +315,81 @@ class AccessLogParser {
   }
 
   void handle_request(const AccessRecord& record) {
-    struct Name {
-      std::string_view logged, request;
-      Kind kind;
-    };
-    static constexpr std::array<Name, 12> kNames{
-        {{"write", "WRITE", Kind::kWrite},
-         {"mkdir", "MKDIR", Kind::kMkdir},
-         {"rm", "RM", Kind::kRm},
-         {"setperms", "SET_PERMS", Kind::kSetPerms},
-         {"introduce", "INTRODUCE", Kind::kIntroduce},
-         {"release", "RELEASE", Kind::kRelease},
-         {"reset watches", "RESET_WATCHES", Kind::kReset},
-         {"watch", "WATCH", Kind::kOtherRequest},
-         {"read", "READ", Kind::kOtherRequest},
-         {"directory", "DIRECTORY", Kind::kOtherRequest},
-         {"getperms", "GET_PERMS", Kind::kOtherRequest},
-         {"t start", "TRANSACTION_START", Kind::kOtherRequest}}};
-    auto& last = state_of(record.client).request;
-    last.reset();
-    const auto* const name = std::ranges::find(kNames, record.operation, &Name::logged);
+    using Name = std::pair<std::string_view, std::string_view>;
+    static constexpr std::array<Name, 13> kNames{{{"write", "WRITE"},
+                                                  {"mkdir", "MKDIR"},
+                                                  {"rm", "RM"},
+                                                  {"setperms", "SET_PERMS"},
+                                                  {"introduce", "INTRODUCE"},
+                                                  {"release", "RELEASE"},
+                                                  {"reset watches", "RESET_WATCHES"},
+                                                  {"watch", "WATCH"},
+                                                  {"unwatch", "UNWATCH"},
+                                                  {"read", "READ"},
+                                                  {"directory", "DIRECTORY"},
+                                                  {"directory_part", "DIRECTORY_PART"},
+                                                  {"getperms", "GET_PERMS"}}};
+    ClientState& state = state_of(record.client);
+    state.request.reset();
+    state.replayed_path.clear();
+    const auto* const name = std::ranges::find(kNames, record.operation, &Name::first);
     if (name == kNames.end()) return;
-    LogEvent event{.kind = name->kind,
-                   .line = line_,
-                   .client = record.client,
-                   .transaction = record.transaction,
-                   .request = std::string(name->request)};
-    LastRequest request{.name = event.request,
+    LastRequest request{.name = std::string(name->second),
                         .path = {},
                         .transaction = record.transaction,
                         .time_us = context_.clock.last_us(),
                         .event = {}};
-    if (event.modifies()) {
-      request.event = push_modification(record.data, std::move(event));
-    } else if (event.kind == Kind::kOtherRequest) {
-      std::string_view data = record.data;
-      request.path = absolute_path(consume_until(data, ' '), record.client.domid).value_or("");
-      logs_reads_ = logs_reads_ || request.name == "READ";
-    } else if (event.kind == Kind::kReset) {
+    logs_reads_ = logs_reads_ || request.name == "READ";
+    if (kind_of_request(request.name) != Kind::kOtherRequest) {
+      handle_path_request(record, request);
+    } else if (request.name == "RESET_WATCHES") {
       push(Kind::kReset, record.client);
     } else if (const auto domid = parse_guest_domid(record.data);
                domid && record.client.domid == 0 && !line_.is_unterminated) {
-      request.event = push(event.kind, {.domid = *domid});
+      request.event =
+          push(request.name == "RELEASE" ? Kind::kRelease : Kind::kIntroduce, {.domid = *domid});
     }
-    state_of(record.client).request = std::move(request);
+    if (record.replayed != 0 && !request.is_invalid) {
+      state.replayed_request = request.name;
+      state.replayed_path = request.path;
+    }
+    state.request = std::move(request);
+  }
+
+  void handle_path_request(const AccessRecord& record, LastRequest& request) {
+    LogEvent event{.kind = kind_of_request(request.name),
+                   .line = line_,
+                   .client = record.client,
+                   .transaction = record.transaction,
+                   .replayed = record.replayed,
+                   .request = request.name};
+    const std::string payload = unescape_ocaml(record.data);
+    request.path = requested_path(payload, record.client.domid);
+    request.is_invalid = !parse_payload(payload, event);
+    if (request.is_invalid && is_followed_by_error(record.client)) return;
+    if (event.modifies()) {
+      request.event = push_modification(record.data, std::move(event));
+    } else if (request.is_invalid || (line_.is_unterminated && !payload.ends_with(' '))) {
+      if (event.changes_watch()) push(Kind::kWatchesLost, {});
+    } else if (event.changes_watch() || event.transaction != 0) {
+      request.event = queue_.push(std::move(event));
+    }
+  }
+
+  /// Distinguishes a request that the daemon rejected from a damaged line.
+  [[nodiscard]] bool is_followed_by_error(Client client) const {
+    constexpr int kMaxLines = 64;
+    LineReader ahead = context_.lines;
+    for (int i = 0; i < kMaxLines; ++i) {
+      const auto line = ahead.next();
+      if (!line) break;
+      const auto message = parse_message(line->text);
+      const auto record = message ? parse_access_record(*message) : std::nullopt;
+      if (record && record->client == client && !record->operation.starts_with("w ")) {
+        return record->operation == "error" && trim(record->data) == "EINVAL";
+      }
+    }
+    return false;
   }
 
   std::optional<EventQueue::Id> push_modification(std::string_view data, LogEvent event) {
@@ -369,9 +423,7 @@ class AccessLogParser {
     }
     if (event.transaction != 0 && !census_.shows_commits(event.client)) {
       context_.warnings.note(store::Caveat::kAssumedCommits);
-      if (LogEvent* previous = queue_.find_last_request(event.client, event.transaction)) {
-        previous->commits = false;
-      }
+      cancel_assumed_commit(event.client, event.transaction);
       event.commits = true;
     }
     return queue_.push(std::move(event));
@@ -382,16 +434,39 @@ class AccessLogParser {
     if (state.replayed == record.replayed) return;
     state.replayed = record.replayed;
     state.replay = record.transaction;
-    abort(record.client, record.replayed);
+    cancel_assumed_commit(record.client, record.replayed);
   }
 
-  void abort(Client client, TxId transaction) {
-    if (LogEvent* last = census_.shows_commits(client)
-                             ? nullptr
-                             : queue_.find_last_request(client, transaction)) {
-      last->commits = false;
+  void cancel_assumed_commit(Client client, TxId transaction) {
+    if (census_.shows_commits(client)) return;
+    if (LogEvent* last = queue_.find_last_modification(client, transaction)) last->commits = false;
+  }
+
+  void cancel_abort(const AccessRecord& record) {
+    const auto id = std::exchange(state_of(record.client).end, std::nullopt);
+    LogEvent* const end = id ? queue_.find(*id) : nullptr;
+    if (end != nullptr && end->transaction == record.transaction) end->kind = Kind::kOtherRequest;
+  }
+
+  void handle_conflict(const AccessRecord& record) {
+    const ClientState& state = state_of(record.client);
+    LogEvent end{.kind = Kind::kCommit,
+                 .line = line_,
+                 .client = record.client,
+                 .transaction = record.transaction,
+                 .request = "TRANSACTION_END",
+                 .error = "EAGAIN"};
+    cancel_assumed_commit(record.client, record.transaction);
+    if (state.replayed == record.transaction) {
+      cancel_assumed_commit(record.client, state.replay);
+      push(Kind::kAbort, record.client, state.replay);
+      // The replay stops at the first reply that differs.
+      if (logs_reads_ && census_.is_unfiltered() && !state.replayed_path.empty()) {
+        end.request = state.replayed_request;
+        end.path = state.replayed_path;
+      }
     }
-    push(Kind::kAbort, client, transaction);
+    queue_.push(std::move(end));
   }
 
   /// Returns true if `error` can be the reply to `request`, rather than to one that is not logged.
@@ -400,6 +475,9 @@ class AccessLogParser {
     // The daemon replies at once, but a syslog may have only whole seconds.
     const bool is_prompt = context_.clock.last_us() - request.time_us <= kSecondUs;
     if (request.transaction != reply.transaction || !is_prompt) return false;
+    if (error == "EINVAL" && request.is_invalid) return true;
+    if (request.name == "UNWATCH") return error == "ENOENT";
+    if (error == "EEXIST") return request.name == "WATCH";
     if (error == "EQUOTA") {
       return reply.transaction != 0 || request.name == "WRITE" || request.name == "MKDIR" ||
              request.name == "WATCH";
@@ -408,8 +486,7 @@ class AccessLogParser {
     if (error == "EACCES") return request.name != "WATCH" && request.name != "RESET_WATCHES";
     // A toolstack's RELEASE, which is not logged by default, often fails like this.
     if (error == "EINVAL") {
-      return reply.client.domid != 0 || (request.name != "WRITE" && request.name != "MKDIR" &&
-                                         request.name != "RM" && request.name != "SET_PERMS");
+      return reply.client.domid != 0 || !LogEvent{.kind = kind_of_request(request.name)}.is_step();
     }
     return error == "ENOENT" || error == "EIO";
   }
@@ -417,25 +494,21 @@ class AccessLogParser {
   void handle_error(const AccessRecord& record, std::string_view error) {
     ClientState& state = state_of(record.client);
     const auto request = std::exchange(state.request, std::nullopt);
-    if (error == "EAGAIN" && record.transaction != 0) {
-      abort(record.client,
-            state.replayed == record.transaction ? state.replay : record.transaction);
-      return;
-    }
+    if (error == "EAGAIN" && record.transaction != 0) return handle_conflict(record);
     LogEvent failure{.line = line_, .client = record.client, .error = std::string(error)};
     if (request && can_answer(*request, record, error)) {
       if (LogEvent* event = request->event ? queue_.find(*request->event) : nullptr) {
         event->error = error;
-        event->is_error_ambiguous = record.replayed == 0 && (error != "EACCES" || !logs_reads_);
-        return;
+        event->is_error_ambiguous =
+            event->modifies() && record.replayed == 0 && (error != "EACCES" || !logs_reads_);
+        if (!event->request.empty()) return;  // Otherwise it is the event of another domain.
       }
       failure.request = request->name;
       failure.path = request->path;
     } else {
-      const bool starts_transaction = error == "EQUOTA" && record.transaction == 0;
-      failure.request = starts_transaction ? "TRANSACTION_START" : "READ";
+      failure.request = unlogged_request(error, record.transaction);
     }
-    if (record.client.domid != 0 && record.replayed == 0) queue_.push(std::move(failure));
+    if (record.replayed == 0) queue_.push(std::move(failure));
   }
 
   ClientState& state_of(Client client) {

@@ -22,6 +22,8 @@ struct Snapshot {
   std::int64_t time_us = 0;
   std::string_view reason;
   std::span<const store::DomainSnapshot> domains{};
+  /// No watch exists yet, and the log shows the start and the end of every later one.
+  bool has_all_watches = false;
 };
 
 /// The methods correspond to those of store::HistoryWriter. Their arguments are valid only during

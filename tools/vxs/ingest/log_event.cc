@@ -6,6 +6,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/base/text.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::ingest {
 namespace {
@@ -16,15 +17,43 @@ constexpr std::size_t kMaxWrapColumn = 80;
 
 }  // namespace
 
+LogEvent::Kind kind_of_request(std::string_view name) noexcept {
+  using enum LogEvent::Kind;
+  if (name == "WRITE") return kWrite;
+  if (name == "MKDIR") return kMkdir;
+  if (name == "RM") return kRm;
+  if (name == "SET_PERMS") return kSetPerms;
+  if (name == "READ") return kRead;
+  if (name == "DIRECTORY" || name == "DIRECTORY_PART") return kDirectory;
+  if (name == "GET_PERMS") return kGetPerms;
+  if (name == "WATCH") return kWatch;
+  return name == "UNWATCH" ? kUnwatch : kOtherRequest;
+}
+
+std::string requested_path(std::string_view payload, DomId domid) {
+  const std::string_view path = consume_until(payload, ' ');
+  const bool is_relative = !path.empty() && !path.starts_with('/') && !path.starts_with('@');
+  return is_relative ? xen::domain_path(domid, path) : std::string(path);
+}
+
+std::string parse_list(std::string_view text) {
+  std::string list(trim(text));
+  std::ranges::replace(list, ' ', '\0');
+  return list + '\0';
+}
+
 bool parse_payload(std::string_view payload, LogEvent& event) {
-  auto path = absolute_path(consume_until(payload, ' '), event.client.domid);
+  const std::string_view name = consume_until(payload, ' ');
+  const bool is_special =
+      event.changes_watch() && name.starts_with('@') && !has_control_characters(name);
+  auto path = is_special ? std::string(name) : absolute_path(name, event.client.domid);
   if (!path) return false;
   event.path = *std::move(path);
   if (event.kind == LogEvent::Kind::kWrite) event.value = payload;
+  if (event.changes_watch()) event.value = trim(payload);
   if (event.kind != LogEvent::Kind::kSetPerms) return true;
-  std::string list(trim(payload));
-  std::ranges::replace(list, ' ', '\0');
-  auto perms = protocol::parse_perm_entries(list + '\0');
+  event.value = parse_list(payload);
+  auto perms = protocol::parse_perm_entries(event.value);
   if (!perms) return false;
   event.perms = *std::move(perms);
   return true;
@@ -55,9 +84,9 @@ void EventQueue::push_gap(const Line& line, std::string_view problem) {
 
 LogEvent* EventQueue::find(Id id) { return id < first_id_ ? nullptr : &events_[id - first_id_]; }
 
-LogEvent* EventQueue::find_last_request(Client client, TxId transaction) {
+LogEvent* EventQueue::find_last_modification(Client client, TxId transaction) {
   const auto found = std::find_if(events_.rbegin(), events_.rend(), [&](const LogEvent& event) {
-    return event.transaction == transaction && event.client == client;
+    return event.transaction == transaction && event.client == client && event.modifies();
   });
   return found == events_.rend() ? nullptr : &*found;
 }

@@ -30,10 +30,17 @@ struct LogEvent {
     kMkdir,
     kRm,
     kSetPerms,
-    kOtherRequest,  ///< A request that changes no node. Reported only if it failed.
-    kCommit,        ///< `transaction` succeeded.
-    kAbort,         ///< `transaction` was aborted or had a conflict.
-    kReset,         ///< The client's transactions are discarded.
+    kRead,  ///< Like kDirectory and kGetPerms, reported only in a transaction.
+    kDirectory,
+    kGetPerms,
+    kWatch,
+    kUnwatch,
+    kOtherRequest,  ///< Any other request, or an invalid one. Has no effect unless it failed.
+    kBegin,         ///< `transaction` started. Not every log shows this.
+    kCommit,        ///< The client committed `transaction`, which succeeded unless `error` is set.
+    kAbort,         ///< The client aborted `transaction`.
+    kReset,         ///< The client's transactions and watches are discarded.
+    kWatchesLost,   ///< Changes to watches may be missing here.
     kDisconnect,    ///< The socket was closed.
     kIntroduce,     ///< Has no effect if `client` is the ring of an introduced domain.
     kRelease,       ///< Has no effect if that domain was already released.
@@ -47,12 +54,18 @@ struct LogEvent {
   std::int64_t time_us = 0;
   Client client{};
   TxId transaction = 0;
+  /// After a conflict, oxenstored replays the requests of this transaction in `transaction`. The
+  /// client sees the conflict only if a reply differs.
+  TxId replayed = 0;
   /// The transaction is committed after this request. Used for logs that do not show commits.
   bool commits = false;
 
-  std::string request{};  ///< The name in the protocol, such as "WRITE".
-  std::string path{};     ///< Absolute and valid, or empty.
-  std::string value{};
+  /// The name in the protocol, such as "WRITE". For a conflict, this and `path` describe the
+  /// request whose reply changed, if the log shows it.
+  std::string request{};
+  std::string path{};      ///< Absolute or special, or empty. Valid unless `kind` is kOtherRequest.
+  std::string value{};     ///< As in store::TransactionStep::data, or the token of a watch.
+  bool has_reply = false;  ///< `value` is the result of a read.
   std::vector<protocol::PermEntry> perms{};
 
   std::string error{};  ///< Such as "EACCES"; empty if the request succeeded.
@@ -60,10 +73,21 @@ struct LogEvent {
   bool is_error_ambiguous = false;
 
   [[nodiscard]] bool modifies() const noexcept { return kind <= Kind::kSetPerms; }
+  [[nodiscard]] bool has_modified() const noexcept { return modifies() && error.empty(); }
+  [[nodiscard]] bool is_step() const noexcept { return kind <= Kind::kGetPerms; }
+  [[nodiscard]] bool changes_watch() const noexcept {
+    return kind == Kind::kWatch || kind == Kind::kUnwatch;
+  }
 };
 
-/// Fills in `path`, and `value` or `perms`, from the payload of a modifying request in which NULs
-/// have been replaced by spaces. `kind` and `client` must be set. Returns false if it is invalid.
+/// Returns the kind of a request that names a path, such as "WRITE", and otherwise kOtherRequest.
+[[nodiscard]] LogEvent::Kind kind_of_request(std::string_view name) noexcept;
+/// Returns the path that starts `payload`, made absolute. It need not be valid.
+[[nodiscard]] std::string requested_path(std::string_view payload, DomId domid);
+/// Restores the NULs between the items of a list.
+[[nodiscard]] std::string parse_list(std::string_view text);
+/// Fills in `path`, `value` and `perms` from the payload of a request in which NULs have been
+/// replaced by spaces. `kind` and `client` must be set. Returns false if it is invalid.
 [[nodiscard]] bool parse_payload(std::string_view payload, LogEvent& event);
 /// Parses the domid that starts the payload of INTRODUCE or RELEASE. Rejects dom0.
 [[nodiscard]] std::optional<DomId> parse_guest_domid(std::string_view payload);
@@ -91,7 +115,7 @@ class EventQueue {
   void push_gap(const Line& line, std::string_view problem);
   /// These return null if the event has already been passed on.
   [[nodiscard]] LogEvent* find(Id id);
-  [[nodiscard]] LogEvent* find_last_request(Client client, TxId transaction);
+  [[nodiscard]] LogEvent* find_last_modification(Client client, TxId transaction);
   /// Returns the next line, or nullopt at the end of the input or once the consumer has stopped.
   [[nodiscard]] std::optional<Line> next_line();
 

@@ -7,8 +7,10 @@
 #include "protocol/path.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
+#include "store/state/refusal_limiter.hh"
 #include "store/xen/paths.hh"
 #include "store/xen/place.hh"
+#include "tools/vxs/ingest/logged_steps.hh"
 #include "transactions/operation.hh"
 
 namespace vxs::ingest {
@@ -20,9 +22,6 @@ constexpr std::size_t kMaxOpenTransactionBytes = std::size_t{32} << 20U;
 constexpr std::size_t kMaxSockets = 65'536;
 constexpr std::size_t kMaxOrphans = 1024;
 constexpr std::size_t kBytesPerOwnedPath = 80;
-constexpr std::int64_t kRefusalWindowUs = 10 * kSecondUs;
-constexpr unsigned kRefusalsPerWindow = 3;
-constexpr std::size_t kMaxRefusalPath = 256;
 /// The longest delay between a cause and its effect, allowing for logs that have whole seconds.
 constexpr std::int64_t kReactionUs = 2 * kSecondUs;
 
@@ -44,29 +43,31 @@ std::optional<DomId> created_domain(const LogEvent& event) {
   return event.client.domid == 0 ? domain_with_path(event.path) : std::nullopt;
 }
 
-/// Returns the quota that the error reports, "" for a missing permission, or nullopt if the error
-/// is not a refusal.
-std::optional<std::string_view> exceeded_quota(const LogEvent& event) {
-  if (event.error == "EACCES") return "";
+/// Returns the quota that the error reports, or "".
+std::string_view exceeded_quota(const LogEvent& event) {
   const bool is_quota = event.error == "EQUOTA" || event.error == "ENOSPC";
-  if (!is_quota && event.error != "E2BIG") return std::nullopt;
+  if (event.client.domid == 0 || (!is_quota && event.error != "E2BIG")) return "";
   if (event.request == "WATCH") return "watches";
   if (event.request == "TRANSACTION_START") return "transactions";
   const bool creates = event.request == "WRITE" || event.request == "MKDIR";
   // E2BIG is also the normal reply to DIRECTORY for a long list.
-  if (!is_quota) return creates ? std::optional("node-size") : std::nullopt;
+  if (!is_quota) return creates ? "node-size" : "";
   // C xenstored uses ENOSPC for both the number and the size of nodes.
   return creates && event.error == "EQUOTA" ? "nodes" : "unknown";
 }
 
 transactions::Operation operation_on(EventKind kind, std::string_view path,
                                      std::string_view value = {}) {
-  using enum transactions::OperationKind;
-  transactions::Operation operation{.kind = kSetPerms, .path = path, .value = value, .perms = {}};
-  if (kind == EventKind::kWrite) operation.kind = kWrite;
-  if (kind == EventKind::kMkdir) operation.kind = kMkdir;
-  if (kind == EventKind::kRm) operation.kind = kRm;
-  return operation;
+  return {.kind = operation_kind(kind), .path = path, .value = value, .perms = {}};
+}
+
+store::TransactionDetails details_of(const transactions::RetryTracker::Attempt& attempt,
+                                     std::span<const store::TransactionStep> steps,
+                                     std::size_t step_count) {
+  return {.started_us = attempt.started_us,
+          .retry = attempt.retry,
+          .steps = steps,
+          .step_count = static_cast<std::uint32_t>(step_count)};
 }
 
 /// Applies the changes that `operation` has when the control domain requests it, and appends them
@@ -148,13 +149,15 @@ Result<void> Replay::begin(std::int64_t time_us) {
   }
   seq_ = 1;
   source_.caveats = warnings_.caveats();
+  has_all_watches_ = can_show_all_watches();
   return sink_.open({.boot_id = store::ingested_boot_id(source_, 1),
                      .tree = state_.tree,
                      .time_us = time_us_,
                      .reason = !survey_.is_complete()
                                    ? "the log begins after the start of the daemon"
                                    : "the log begins at the start of the daemon",
-                     .domains = introduced});
+                     .domains = introduced,
+                     .has_all_watches = has_all_watches_});
 }
 
 void Replay::clear_tree() {
@@ -186,20 +189,30 @@ Result<void> Replay::dispatch(LogEvent&& event) {
     case EventKind::kMkdir:
     case EventKind::kRm:
     case EventKind::kSetPerms:
+    case EventKind::kRead:
+    case EventKind::kDirectory:
+    case EventKind::kGetPerms:
       return add_request(std::move(event));
+    case EventKind::kWatch:
+    case EventKind::kUnwatch:
+      return event.error.empty() ? change_watch(event) : add_refusal(event);
+    case EventKind::kWatchesLost:
+      return lose_watches();
     case EventKind::kOtherRequest:
       return add_refusal(event);
-    case EventKind::kCommit:
-      return commit_transaction(client, event.transaction);
-    case EventKind::kAbort:
-      discard_transactions(client, event.transaction);
+    case EventKind::kBegin:
+      if (event.transaction != 0) open_transaction(event, 2 * sizeof(Transaction));
       return add_refusal(event);
+    case EventKind::kCommit:
+    case EventKind::kAbort:
+      return end_transaction(event);
     case EventKind::kDisconnect:
+      VXS_TRY(commit_script_error(client));
+      VXS_TRY(close(client));
       sockets_.erase(client.socket);
-      return abandon_transactions(client);
-    case EventKind::kReset:
-      discard_transactions(client);
       return {};
+    case EventKind::kReset:
+      return close(client);
     case EventKind::kIntroduce:
       return event.error.empty() && client.domid != 0 ? introduce(client.domid) : Result<void>();
     case EventKind::kRelease:
@@ -237,51 +250,195 @@ Result<void> Replay::add_request(LogEvent&& event) {
   const Client client = event.client;
   const TxId id = event.transaction;
   const bool commits = event.commits;
-  last_request_ = {client, id};
+  if (event.modifies()) last_request_ = {client, id};
   LogEvent unlogged{.client = client};
   if (!has_failed && !event.error.empty()) {
     unlogged.request = event.error == "EQUOTA" ? "TRANSACTION_START" : "READ";
-    unlogged.error = event.error;
+    unlogged.error = std::exchange(event.error, {});
   }
-  if (has_failed) {
-    VXS_TRY(add_refusal(event));
-  } else if (id == 0) {
-    VXS_TRY(commit({&event, 1}, 0));
-  } else {
-    const std::size_t bytes = 2 * sizeof event + event.path.size() + event.value.size() +
-                              event.perms.size() * sizeof(protocol::PermEntry);
-    if (transaction_bytes_ + bytes > kMaxOpenTransactionBytes) {
-      discard_oldest_transactions(event.line);
-    }
-    Transaction& transaction = transactions_[{client, id}];
-    if (transaction.requests.empty()) transaction.opened_at = seq_;
-    transaction.requests.push_back(std::move(event));
-    transaction.bytes += bytes;
-    transaction_bytes_ += bytes;
+  if (event.replayed == 0) VXS_TRY(add_refusal(event));
+  if (id != 0) {
+    add_step(std::move(event));
+  } else if (!has_failed) {
+    VXS_TRY(commit({&event, 1}, {}));
   }
   if (commits) VXS_TRY(commit_transaction(client, id));
   return add_refusal(unlogged);
 }
 
-Result<void> Replay::commit_transaction(Client client, TxId id) {
-  const auto transaction = transactions_.extract({client, id});
-  if (transaction.empty()) return {};
-  transaction_bytes_ -= transaction.mapped().bytes;
-  return commit(transaction.mapped().requests, id);
+bool Replay::Transaction::modifies() const {
+  return std::ranges::any_of(requests, &LogEvent::has_modified);
 }
 
-void Replay::discard_transactions(Client client, std::optional<TxId> id) {
-  const auto begin = transactions_.lower_bound({client, id.value_or(0)});
-  const auto end =
-      transactions_.upper_bound({client, id.value_or(std::numeric_limits<TxId>::max())});
+Replay::Transaction& Replay::open_transaction(const LogEvent& event, std::size_t bytes) {
+  if (transaction_bytes_ + bytes > kMaxOpenTransactionBytes)
+    discard_oldest_transactions(event.line);
+  const auto [entry, is_new] = transactions_.try_emplace({event.client, event.transaction});
+  Transaction& transaction = entry->second;
+  if (is_new) {
+    transaction.base_seq = last_commit_seq_;
+    transaction.attempt = {.id = ++transaction_count_, .started_us = time_us_};
+  }
+  transaction.bytes += bytes;
+  transaction_bytes_ += bytes;
+  return transaction;
+}
+
+void Replay::add_step(LogEvent&& event) {
+  Transaction& transaction =
+      open_transaction(event, 2 * sizeof event + event.path.size() + event.value.size() +
+                                  event.perms.size() * sizeof(protocol::PermEntry));
+  transaction.replayed = event.replayed;
+  if (const auto retries = retries_.find(event.client);
+      retries != retries_.end() && transaction.requests.empty() && event.replayed == 0) {
+    transaction.attempt.retry =
+        retries->second.take(transaction.attempt, operation_on(event.kind, event.path));
+  }
+  transaction.requests.push_back(std::move(event));
+}
+
+Replay::Transaction Replay::take_transaction(Client client, TxId id) {
+  const auto entry = transactions_.extract({client, id});
+  if (entry.empty()) return {.requests = {}, .base_seq = last_commit_seq_, .attempt = {}};
+  transaction_bytes_ -= entry.mapped().bytes;
+  return std::move(entry.mapped());
+}
+
+Result<void> Replay::commit_transaction(Client client, TxId id) {
+  Transaction transaction = take_transaction(client, id);
+  if (transaction.replayed != 0) {
+    ++counts_.replays;
+    id = transaction.replayed;
+    const Transaction original = take_transaction(client, id);
+    transaction.base_seq = original.base_seq;
+    transaction.attempt = original.attempt;
+  }
+  const Seq head = last_commit_seq_;
+  if (transaction.modifies()) {
+    const auto steps = logged_steps(transaction.requests);
+    VXS_TRY(
+        commit(transaction.requests,
+               {.kind = transaction.base_seq == head ? store::CommitKind::kTransaction
+                                                     : store::CommitKind::kMerge,
+                .tx_id = id,
+                .base_seq = transaction.base_seq,
+                .details = details_of(transaction.attempt, steps, transaction.requests.size())}));
+  }
+  if (last_commit_seq_ != head || transaction.attempt.retry.previous == 0) return {};
+  return add_attempt({.client = client, .transaction = id}, transaction,
+                     store::AttemptOutcome::kUnchanged);
+}
+
+Result<void> Replay::end_transaction(const LogEvent& end) {
+  if (end.kind == EventKind::kCommit && end.error.empty())
+    return commit_transaction(end.client, end.transaction);
+  const Transaction transaction = take_transaction(end.client, end.transaction);
+  if (end.error == "EAGAIN") {
+    ++counts_.conflicts;
+    VXS_TRY(add_attempt(end, transaction, store::AttemptOutcome::kConflict));
+    if (transaction.requests.empty()) return {};
+    if (retries_.size() == kMaxSockets) retries_.clear();
+    const LogEvent& first = transaction.requests.front();
+    retries_[end.client].add_conflict(transaction.attempt, operation_on(first.kind, first.path),
+                                      seq_, transaction_count_ + 1, time_us_);
+    return {};
+  }
+  // oxenstored logs the commit of a transaction that only reads in the same way as an abort.
+  const bool is_retry = transaction.attempt.retry.previous != 0 && !is_access_log();
+  if (transaction.replayed == 0 && (transaction.modifies() || is_retry)) {
+    if (end.error.empty()) return add_attempt(end, transaction, store::AttemptOutcome::kAborted);
+    if (end.error == "ENOSPC")
+      VXS_TRY(add_attempt(end, transaction, store::AttemptOutcome::kRefused));
+  }
+  return add_refusal(end);
+}
+
+Result<void> Replay::add_attempt(const LogEvent& end, const Transaction& transaction,
+                                 store::AttemptOutcome outcome) {
+  store::Tree head = state_.tree;
+  const auto changes = execute_all(transaction.requests, /*is_committed=*/false);
+  state_.tree = std::move(head);
+  const auto steps = logged_steps(transaction.requests);
+  return sink_.add(store::AttemptRecord{
+      .seq = ++seq_,
+      .time_us = time_us_,
+      .origin = origin_of(end.client),
+      .tx_id = end.transaction,
+      .base_seq = transaction.base_seq,
+      .changes = changes,
+      .path = end.path,
+      .blocking_domid = kDomIdInvalid,
+      .request = end.request,
+      .outcome = outcome,
+      .details = details_of(transaction.attempt, steps, transaction.requests.size())});
+}
+
+void Replay::discard_transactions(Client client) {
+  const auto begin = transactions_.lower_bound({client, 0});
+  const auto end = transactions_.upper_bound({client, std::numeric_limits<TxId>::max()});
   for (auto it = begin; it != end; ++it) transaction_bytes_ -= it->second.bytes;
   transactions_.erase(begin, end);
+  retries_.erase(client);
+}
+
+Result<void> Replay::close(Client client) {
+  // In other logs, a transaction may only appear to be open.
+  const bool shows_every_end =
+      !is_access_log() && !source_.has(store::Caveat::kFiltered) && counts_.gaps == 0;
+  for (auto it = transactions_.lower_bound({client, 0});
+       shows_every_end && it != transactions_.end() && it->first.first == client; ++it) {
+    if (!it->second.modifies()) continue;
+    VXS_TRY(add_attempt({.client = client, .transaction = it->first.second}, it->second,
+                        store::AttemptOutcome::kDisconnected));
+  }
+  discard_transactions(client);
+  if (client.socket != 0 && !sockets_.contains(client.socket)) return {};
+  return close_watches(connection_of(client));
+}
+
+Result<void> Replay::change_watch(const LogEvent& event) {
+  if (watches_.is_full()) {
+    watches_.clear();
+    VXS_TRY(lose_watches());
+  }
+  store::StateRecord record{.time_us = time_us_, .watcher = origin_of(event.client)};
+  const ConnectionId connection = record.watcher.connection;
+  if (event.kind == EventKind::kWatch) {
+    const auto number = watches_.add(connection, event);
+    if (!number) return {};
+    ++counts_.watches;
+    record.watch_number = *number;
+    record.change = store::WatchAdded{.connection = connection, .path = event.path};
+  } else {
+    record.watch_number = watches_.remove(connection, event);
+    // It failed with ENOENT, which oxenstored does not log.
+    if (record.watch_number == WatchTable::kUnknown && has_all_watches_) return {};
+    record.change = store::WatchRemoved{.connection = connection, .path = event.path};
+  }
+  record.seq = ++seq_;
+  return sink_.add(record);
+}
+
+Result<void> Replay::close_watches(ConnectionId connection) {
+  if (!watches_.remove_all(connection)) return {};
+  return add_state(store::ConnectionReset{.connection = connection});
+}
+
+// The history marks the watches as incomplete when it receives one without a client.
+Result<void> Replay::lose_watches() {
+  return std::exchange(has_all_watches_, false) ? add_state(store::WatchAdded{}) : Result<void>();
+}
+
+// A syslog that lacks commits also lacks disconnections.
+bool Replay::can_show_all_watches() const {
+  return !source_.is_partial && !source_.has(store::Caveat::kAssumedCommits);
 }
 
 // A hotplug script has failed even if the commit of its report was cut off.
-Result<void> Replay::abandon_transactions(Client client) {
+Result<void> Replay::commit_script_error(Client client) {
   const auto is_report = [](const LogEvent& request) {
-    return request.kind == EventKind::kWrite && request.path.ends_with("/hotplug-error");
+    return request.kind == EventKind::kWrite && request.error.empty() &&
+           request.path.ends_with("/hotplug-error");
   };
   const auto first = transactions_.lower_bound({client, 0});
   if (first != transactions_.end() && first->first.first == client &&
@@ -290,7 +447,6 @@ Result<void> Replay::abandon_transactions(Client client) {
                   "assumed that this transaction was committed");
     VXS_TRY(commit_transaction(client, first->first.second));
   }
-  discard_transactions(client);
   return {};
 }
 
@@ -299,7 +455,7 @@ void Replay::discard_oldest_transactions(const Line& line) {
   warnings_.add(line, "discarded the oldest open transactions, which have exceeded 32 MiB");
   std::vector<Transactions::iterator> by_age;
   for (auto it = transactions_.begin(); it != transactions_.end(); ++it) by_age.push_back(it);
-  std::ranges::stable_sort(by_age, {}, [](const auto& it) { return it->second.opened_at; });
+  std::ranges::stable_sort(by_age, {}, [](const auto& it) { return it->second.attempt.id; });
   for (const auto& it : by_age) {
     if (transaction_bytes_ <= kMaxOpenTransactionBytes / 2) break;
     transaction_bytes_ -= it->second.bytes;
@@ -307,49 +463,53 @@ void Replay::discard_oldest_transactions(const Line& line) {
   }
 }
 
-Result<void> Replay::commit(std::span<const LogEvent> requests, TxId id) {
-  const Client client = requests.front().client;
-  const std::string command = client.socket == 0 ? std::string()
-                                                 : std::string(store::kAnonymousCommandPrefix) +
-                                                       std::to_string(client.socket);
-  for (const LogEvent& request : requests) VXS_TRY(infer_shutdown(request));
+std::vector<store::Change> Replay::execute_all(std::span<const LogEvent> requests,
+                                               bool is_committed) {
   std::vector<store::Change> changes;
   for (const LogEvent& request : requests) {
+    if (!request.has_modified()) continue;
     // One request can create 1,500 nodes, so a single transaction could exhaust the memory.
     const std::size_t change_bytes = 4 * sizeof(store::Change) * changes.size();
     if (state_.bytes() + change_bytes > WorkingTree::kMaxBytes) {
       warnings_.add(request.line, "skipped the rest of a transaction, which is too large");
       break;
     }
+    if (is_committed) track_domain_path(request);
     execute(request, changes);
   }
-  if (changes.empty()) return {};
-  ++counts_.commits;
-  const Seq base_seq = id == 0 ? 0 : seq_;
-  const store::Origin origin{.domid = client.domid,
-                             .incarnation = domain_of(client.domid).incarnation,
-                             .connection = connection_of(client),
-                             .command = command};
-  return sink_.add(store::CommitRecord{
-      .seq = ++seq_,
-      .time_us = time_us_,
-      .origin = origin,
-      .kind = id == 0 ? store::CommitKind::kSingle : store::CommitKind::kTransaction,
-      .tx_id = id,
-      .base_seq = base_seq,
-      .changes = changes});
+  return changes;
 }
 
-void Replay::execute(const LogEvent& request, std::vector<store::Change>& changes) {
+Result<void> Replay::commit(std::span<const LogEvent> requests, store::CommitRecord record) {
+  for (const LogEvent& request : requests) {
+    if (request.has_modified()) VXS_TRY(infer_shutdown(request));
+  }
+  const auto changes = execute_all(requests, /*is_committed=*/true);
+  if (changes.empty()) return {};
+  ++counts_.commits;
+  record.seq = last_commit_seq_ = ++seq_;
+  record.time_us = time_us_;
+  record.origin = origin_of(requests.front().client);
+  record.changes = changes;
+  VXS_TRY(sink_.add(record));
+  for (const ConnectionId ring : std::exchange(replaced_rings_, {})) VXS_TRY(close_watches(ring));
+  return {};
+}
+
+void Replay::track_domain_path(const LogEvent& request) {
   // If the log does not show releases, this is the first sign that a domid has been reused.
   const auto domid = domain_with_path(request.path);
   if (domid && *domid != 0 && request.client.domid == 0 && domains_.contains(*domid)) {
     if (request.kind == EventKind::kRm && state_.tree.find(request.path) != nullptr) {
       domain_of(*domid).has_lost_path = true;
     } else if (created_domain(request) && domain_of(*domid).has_lost_path) {
+      replaced_rings_.push_back(domain_of(*domid).connection);
       forget(*domid);
     }
   }
+}
+
+void Replay::execute(const LogEvent& request, std::vector<store::Change>& changes) {
   transactions::Operation operation = operation_on(request.kind, request.path, request.value);
   if (request.kind == EventKind::kSetPerms) {
     std::vector<protocol::PermEntry> entries = request.perms;
@@ -389,6 +549,16 @@ ConnectionId Replay::connection_of(Client client) {
   return id;
 }
 
+store::Origin Replay::origin_of(Client client) {
+  command_.clear();
+  if (client.socket != 0)
+    command_.append(store::kAnonymousCommandPrefix).append(std::to_string(client.socket));
+  return {.domid = client.domid,
+          .incarnation = domain_of(client.domid).incarnation,
+          .connection = connection_of(client),
+          .command = command_};
+}
+
 Result<void> Replay::add_state(const store::StateChange& change) {
   return sink_.add(store::StateRecord{.seq = ++seq_, .time_us = time_us_, .change = change});
 }
@@ -421,6 +591,8 @@ Result<void> Replay::infer_shutdown(const LogEvent& request) {
 }
 
 Result<void> Replay::introduce(DomId domid) {
+  // If a domain is introduced again, only C xenstored removes its watches.
+  if (!is_access_log()) VXS_TRY(close({.domid = domid}));
   discard_transactions({.domid = domid});
   Domain& domain = domain_of(domid);
   if (std::exchange(domain.is_introduced, true)) return {};
@@ -432,7 +604,7 @@ Result<void> Replay::introduce(DomId domid) {
 Result<void> Replay::release(DomId domid) {
   const auto found = domains_.find(domid);
   if (found == domains_.end()) return {};
-  VXS_TRY(flush_refusals(domid));
+  VXS_TRY(close({.domid = domid}));
   last_released_ = domid;
   last_release_us_ = time_us_;
   notified_.clear();
@@ -463,7 +635,8 @@ Result<void> Replay::remove_orphans() {
   }
   if (changes.empty()) return {};
   const std::string note = "clean up after dom" + std::to_string(last_released_) + " (released)";
-  return sink_.add(store::CommitRecord{.seq = ++seq_,
+  last_commit_seq_ = ++seq_;
+  return sink_.add(store::CommitRecord{.seq = seq_,
                                        .time_us = time_us_,
                                        .kind = store::CommitKind::kDaemon,
                                        .changes = changes,
@@ -471,45 +644,26 @@ Result<void> Replay::remove_orphans() {
 }
 
 Result<void> Replay::add_refusal(const LogEvent& event) {
-  const DomId domid = event.client.domid;
-  const auto quota = exceeded_quota(event);
-  if (domid == 0 || !quota) return {};
+  // A log is finite, so its errors need no rate limit.
+  if (event.error.empty() || store::is_routine_error(event.request, event.error)) return {};
   ++counts_.refusals;
-  const std::pair<std::string, std::string> kind(event.error, *quota);
-  RefusalWindow& window = domain_of(domid).refusals[kind];
-  if (time_us_ < window.start_us || time_us_ - window.start_us >= kRefusalWindowUs) {
-    window.start_us = time_us_;
-    window.events = 0;
-  }
-  ++window.unreported;
-  window.request = event.request;
-  window.path = event.path.substr(0, kMaxRefusalPath);
-  if (window.events == kRefusalsPerWindow) return {};
-  ++window.events;
-  return report_refusals(domid, kind, window);
-}
-
-Result<void> Replay::report_refusals(DomId domid, const std::pair<std::string, std::string>& kind,
-                                     RefusalWindow& window) {
-  if (window.unreported == 0) return {};
-  return add_state(store::RequestRefused{.domid = domid,
-                                         .incarnation = domain_of(domid).incarnation,
-                                         .request = window.request,
-                                         .error = kind.first,
-                                         .path = window.path,
-                                         .quota = kind.second,
-                                         .count = std::exchange(window.unreported, 0)});
-}
-
-Result<void> Replay::flush_refusals(DomId domid) {
-  for (auto& [kind, window] : domain_of(domid).refusals) {
-    VXS_TRY(report_refusals(domid, kind, window));
-  }
-  return {};
+  const store::Origin origin = origin_of(event.client);
+  const std::string path = store::refused_path(event.path, origin.domid);
+  return sink_.add(
+      store::StateRecord{.seq = ++seq_,
+                         .time_us = time_us_,
+                         .change = store::RequestRefused{.domid = origin.domid,
+                                                         .incarnation = origin.incarnation,
+                                                         .request = event.request,
+                                                         .error = event.error,
+                                                         .path = path,
+                                                         .quota = exceeded_quota(event)},
+                         .watcher = origin});
 }
 
 Result<void> Replay::restart() {
-  for (const auto& [domid, domain] : domains_) VXS_TRY(flush_refusals(domid));
+  watches_.clear();
+  retries_.clear();
   domains_.clear();
   sockets_.clear();
   transactions_.clear();
@@ -518,11 +672,15 @@ Result<void> Replay::restart() {
   source_.is_partial = warnings_.has(store::Caveat::kFiltered);
   source_.caveats = warnings_.caveats();
   const std::string boot_id = store::ingested_boot_id(source_, ++counts_.restarts + 1);
-  return sink_.add_reset({.seq = ++seq_, .time_us = time_us_, .boot_id = boot_id});
+  last_commit_seq_ = ++seq_;
+  VXS_TRY(sink_.add_reset({.seq = seq_, .time_us = time_us_, .boot_id = boot_id}));
+  has_all_watches_ = true;
+  return can_show_all_watches() ? Result<void>() : lose_watches();
 }
 
 Result<void> Replay::add_gap(const Line& line) {
   if (last_gap_seq_ == seq_) return {};
+  VXS_TRY(lose_watches());
   ++counts_.gaps;
   last_gap_seq_ = ++seq_;
   return sink_.add_gap(seq_, time_us_,
@@ -533,11 +691,15 @@ Result<void> Replay::finish(std::int64_t time_us) {
   VXS_TRY(remove_orphans());
   VXS_TRY(begin(time_us));
   // Older open transactions were probably aborted, which an access log does not show.
-  if (const auto open = transactions_.find(last_request_); open != transactions_.end()) {
+  if (const auto open = transactions_.find(last_request_);
+      open != transactions_.end() && open->second.modifies()) {
     warnings_.add(open->second.requests.front().line, "the log ends before this transaction does");
   }
-  while (!transactions_.empty()) VXS_TRY(abandon_transactions(transactions_.begin()->first.first));
-  for (const auto& [domid, domain] : domains_) VXS_TRY(flush_refusals(domid));
+  while (!transactions_.empty()) {
+    const Client client = transactions_.begin()->first.first;
+    VXS_TRY(commit_script_error(client));
+    discard_transactions(client);
+  }
   return sink_.add(store::CommitRecord{.seq = ++seq_,
                                        .time_us = time_us_,
                                        .kind = store::CommitKind::kDaemon,

@@ -12,6 +12,8 @@
 
 #include "tools/vxs/ingest/history_sink.hh"
 #include "tools/vxs/ingest/log_event.hh"
+#include "tools/vxs/ingest/watch_table.hh"
+#include "transactions/retry_tracker.hh"
 
 namespace vxs::ingest {
 
@@ -38,8 +40,11 @@ class Survey {
 };
 
 struct ReplayCounts {
-  std::uint64_t commits = 0;   ///< Requests and transactions that changed the tree.
-  std::uint64_t refusals = 0;  ///< Requests of guests that a permission or quota refused.
+  std::uint64_t commits = 0;    ///< Requests and transactions that changed the tree.
+  std::uint64_t refusals = 0;   ///< Requests that failed, apart from routine errors.
+  std::uint64_t conflicts = 0;  ///< Transactions that failed with EAGAIN.
+  std::uint64_t replays = 0;    ///< Conflicts that oxenstored resolved without an error.
+  std::uint64_t watches = 0;    ///< Registrations.
   std::uint64_t gaps = 0;
   std::uint64_t restarts = 0;
   std::optional<std::int64_t> start_us;  ///< The time of the first event.
@@ -64,13 +69,6 @@ class Replay {
   [[nodiscard]] std::size_t node_count() const noexcept { return state_.tree.node_count(); }
 
  private:
-  /// Limits the events for one kind of refusal.
-  struct RefusalWindow {
-    std::int64_t start_us = 0;
-    unsigned events = 0;
-    std::uint64_t unreported = 0;
-    std::string request, path;  // Of the latest refusal.
-  };
   struct Domain {
     Incarnation incarnation = 0;
     ConnectionId connection = 0;
@@ -79,12 +77,16 @@ class Replay {
     bool has_lost_path = false;  ///< Its domain path was removed.
     /// The paths that SET_PERMS gave to the domain. They may since have changed or disappeared.
     std::set<std::string> owned;
-    std::map<std::pair<std::string, std::string>, RefusalWindow> refusals;  // by error and quota
   };
   struct Transaction {
     std::vector<LogEvent> requests;
     std::size_t bytes = 0;
-    Seq opened_at = 0;
+    Seq base_seq = 0;  ///< The latest commit before the transaction's first line.
+    /// Its `id` counts the transactions of all clients, because a daemon may reuse its own IDs.
+    transactions::RetryTracker::Attempt attempt;
+    TxId replayed = 0;  ///< See LogEvent.
+
+    [[nodiscard]] bool modifies() const;
   };
   using Transactions = std::map<std::pair<Client, TxId>, Transaction>;
 
@@ -93,13 +95,33 @@ class Replay {
   Result<void> add_request(LogEvent&& event);
   /// Returns false if the request must have succeeded, so that an ambiguous error is not its reply.
   [[nodiscard]] bool can_have_failed(const LogEvent& event);
+  /// Returns the event's transaction, which it starts if necessary, and charges it for `bytes`.
+  Transaction& open_transaction(const LogEvent& event, std::size_t bytes);
+  void add_step(LogEvent&& event);
+  /// Removes the transaction. The result has no requests and no start time if it was not open.
+  Transaction take_transaction(Client client, TxId id);
   Result<void> commit_transaction(Client client, TxId id);
-  Result<void> commit(std::span<const LogEvent> requests, TxId id);
+  Result<void> end_transaction(const LogEvent& end);
+  Result<void> add_attempt(const LogEvent& end, const Transaction& transaction,
+                           store::AttemptOutcome outcome);
+  /// `record` has the fields that describe the transaction, if there is one.
+  Result<void> commit(std::span<const LogEvent> requests, store::CommitRecord record);
+  /// Handles a request that removes or creates a domain path.
+  void track_domain_path(const LogEvent& request);
+  [[nodiscard]] std::vector<store::Change> execute_all(std::span<const LogEvent> requests,
+                                                       bool is_committed);
   void execute(const LogEvent& request, std::vector<store::Change>& changes);
-  void discard_transactions(Client client, std::optional<TxId> id = std::nullopt);
-  /// Handles the transactions of `client` whose end is not in the log.
-  Result<void> abandon_transactions(Client client);
+  void discard_transactions(Client client);
+  /// Commits the client's open transaction if it reports the error of a hotplug script.
+  Result<void> commit_script_error(Client client);
   void discard_oldest_transactions(const Line& line);
+
+  /// Ends the transactions and watches of a client that has disconnected or was reset.
+  Result<void> close(Client client);
+  Result<void> change_watch(const LogEvent& event);
+  Result<void> close_watches(ConnectionId connection);
+  Result<void> lose_watches();
+  [[nodiscard]] bool can_show_all_watches() const;
 
   void note_notification(Client client);
   /// Adds a shutdown event if `request` starts the teardown that a shutdown has triggered.
@@ -110,9 +132,6 @@ class Replay {
   /// Removes `orphans_`, the nodes of the domain that was released last.
   Result<void> remove_orphans();
   Result<void> add_refusal(const LogEvent& event);
-  Result<void> report_refusals(DomId domid, const std::pair<std::string, std::string>& kind,
-                               RefusalWindow& window);
-  Result<void> flush_refusals(DomId domid);
   Result<void> restart();
   Result<void> add_gap(const Line& line);
   Result<void> add_state(const store::StateChange& change);
@@ -120,6 +139,8 @@ class Replay {
   /// Starts a new instance of the domain if there is none.
   Domain& domain_of(DomId domid);
   ConnectionId connection_of(Client client);
+  /// The result is valid until the next call.
+  store::Origin origin_of(Client client);
   void clear_tree();
   [[nodiscard]] bool is_access_log() const noexcept {
     return source_.kind == store::HistorySource::Kind::kAccessLog;
@@ -134,6 +155,7 @@ class Replay {
 
   bool has_started_ = false;  // The first kStart event has been seen.
   Seq seq_ = 0;
+  Seq last_commit_seq_ = 1;
   Seq last_gap_seq_ = 0;
   std::int64_t time_us_ = 0;
   Incarnation last_incarnation_ = 0;
@@ -144,6 +166,12 @@ class Replay {
   Transactions transactions_;
   std::size_t transaction_bytes_ = 0;
   std::pair<Client, TxId> last_request_;
+  TxId transaction_count_ = 0;
+  std::map<Client, transactions::RetryTracker> retries_;
+  WatchTable watches_;
+  bool has_all_watches_ = false;
+  std::vector<ConnectionId> replaced_rings_;  // Their watches end after the current commit.
+  std::string command_;                       // For origin_of().
   DomId last_released_ = 0;
   std::int64_t last_release_us_ = 0;
   /// The sockets that have just received a @releaseDomain event which no release explains.

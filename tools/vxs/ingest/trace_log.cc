@@ -186,7 +186,11 @@ class TraceLogParser {
     connections_.clear();
     recent_paths_.clear();
     is_starting_ = true;
-    if (std::exchange(is_live_update_, false)) return;
+    if (std::exchange(is_live_update_, false)) {
+      // The connections keep their watches, but get new addresses.
+      queue_.push({.kind = Kind::kWatchesLost, .line = line_});
+      return;
+    }
     queue_.push({.kind = Kind::kStart, .line = line_});
     next_ring_ = 0;
   }
@@ -279,12 +283,11 @@ class TraceLogParser {
         .type = std::string(type),
         .path = std::string(payload.substr(0, std::min(payload.find(' '), kMaxPendingPath))),
         .event = {}};
-    LogEvent event{.line = line_, .client = connection.client, .request = pending.type};
+    LogEvent event{.kind = kind_of_request(type),
+                   .line = line_,
+                   .client = connection.client,
+                   .request = pending.type};
     if (!connection.transactions.empty()) event.transaction = connection.transactions.back().id;
-    if (type == "WRITE") event.kind = Kind::kWrite;
-    if (type == "MKDIR") event.kind = Kind::kMkdir;
-    if (type == "RM") event.kind = Kind::kRm;
-    if (type == "SET_PERMS") event.kind = Kind::kSetPerms;
     if (event.modifies()) {
       pending.event = push_modification(connection, payload, std::move(event));
       if (pending.event && !connection.transactions.empty()) {
@@ -292,6 +295,14 @@ class TraceLogParser {
         if (modifications.size() < kMaxTrackedModifications)
           modifications.push_back(*pending.event);
       }
+    } else if (event.changes_watch() || (event.is_step() && event.transaction != 0)) {
+      if (can_resolve(connection, payload) && parse_payload(payload, event)) {
+        pending.event = queue_.push(std::move(event));
+      }
+    } else if (type == "TRANSACTION_START") {
+      event.kind = Kind::kBegin;
+      event.transaction = 0;  // The reply has the ID.
+      pending.event = queue_.push(std::move(event));
     } else if (type == "TRANSACTION_END" && event.transaction != 0) {
       event.kind = payload.starts_with('T') ? Kind::kCommit : Kind::kAbort;
       end_transaction(connection, event.kind == Kind::kCommit);
@@ -316,6 +327,12 @@ class TraceLogParser {
     connection.pending.push_back(std::move(pending));
   }
 
+  /// Returns false if `path` is relative to an unknown domain.
+  [[nodiscard]] bool can_resolve(const Connection& connection, std::string_view path) const {
+    return connection.is_identified || has_domids_ || path.starts_with('/') ||
+           path.starts_with('@');
+  }
+
   std::optional<EventQueue::Id> push_modification(Connection& connection, std::string_view payload,
                                                   LogEvent event) {
     const bool is_anonymous = !connection.is_identified && !has_domids_;
@@ -329,7 +346,7 @@ class TraceLogParser {
       }
       return std::nullopt;
     }
-    // The daemon rejects an invalid request, so there is nothing to report.
+    // The daemon rejects an invalid request, which handle_error() reports.
     if (!parse_payload(payload, event)) return std::nullopt;
     if (const auto split = split_domain_path(event.path)) {
       if (recent_paths_.size() == kMaxRecentPaths) recent_paths_.pop_front();
@@ -398,6 +415,11 @@ class TraceLogParser {
         (type == "ERROR" || payload.empty())) {
       connection.transactions.back().has_empty_read = true;
     }
+    LogEvent* const event = request.event ? queue_.find(*request.event) : nullptr;
+    if (event != nullptr && (type == "READ" || type == "DIRECTORY" || type == "GET_PERMS")) {
+      event->value = type == "READ" ? std::string(payload) : parse_list(payload);
+      event->has_reply = true;
+    }
     if (type == "ERROR") {
       if (trim(payload) == "EAGAIN") connection.conflicted = std::move(connection.ended);
       handle_error(connection, request, trim(payload));
@@ -405,6 +427,7 @@ class TraceLogParser {
       const auto id = parse_integer<TxId>(trim(payload));
       if (id && *id != 0 && connection.transactions.size() < kMaxOpenTransactions) {
         connection.transactions.push_back({.id = *id});
+        if (event != nullptr) event->transaction = *id;
       }
     } else if (type == "READ" && !connection.is_identified) {
       identify_by_read(connection, request.path, payload);
@@ -412,23 +435,33 @@ class TraceLogParser {
   }
 
   void handle_error(const Connection& connection, const Pending& request, std::string_view error) {
+    LogEvent* const event = request.event ? queue_.find(*request.event) : nullptr;
     if (!connection.is_identified && (error == "EACCES" || error == "ENOSPC")) {
       context_.warnings.add(line_, "skipped a refused request of an unknown domain: " +
                                        protocol::escaped(request.type + ' ' + request.path) + ' ' +
                                        std::string(error));
+      if (event == nullptr) return;
+      if (event->kind != Kind::kCommit) {
+        event->kind = Kind::kOtherRequest;
+        return;
+      }
     }
-    if (LogEvent* event = request.event ? queue_.find(*request.event) : nullptr) {
-      if (event->kind == Kind::kCommit) event->kind = Kind::kAbort;
+    if (event != nullptr) {
       event->error = error;
+      if (!event->request.empty()) return;  // Otherwise it is the event of another domain.
     } else if (request.event) {
       context_.warnings.add(line_, "this error came too late to cancel its request");
-    } else if (connection.client.domid != 0 && error != "ENOENT") {
-      queue_.push({.line = line_,
-                   .client = connection.client,
-                   .request = request.type,
-                   .path = absolute_path(request.path, connection.client.domid).value_or(""),
-                   .error = std::string(error)});
     }
+    if (error == "ENOENT") return;
+    const bool has_path = kind_of_request(request.type) != Kind::kOtherRequest &&
+                          can_resolve(connection, request.path);
+    // The start of the transaction may predate the log.
+    queue_.push({.kind = request.type == "TRANSACTION_END" ? Kind::kCommit : Kind::kOtherRequest,
+                 .line = line_,
+                 .client = connection.client,
+                 .request = request.type,
+                 .path = has_path ? requested_path(request.path, connection.client.domid) : "",
+                 .error = std::string(error)});
   }
 
   /// An event for a relative path belongs to the domain in which that path has just changed.

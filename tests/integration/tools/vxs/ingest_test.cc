@@ -154,6 +154,13 @@ TEST_P(IngestStockTest, LogAndDumpsGiveTheSameTree) {
   write(toolstack, "/local/domain/6/lost", "1", transaction);
   write(other, "data/a", "2");
   EXPECT_EQ(end(toolstack, transaction, true), "EAGAIN");
+  transaction = start(toolstack);
+  toolstack.call(support::kRead, zstrings({"/local/domain/6/data/a"}), transaction);
+  write(toolstack, "/local/domain/6/lost", "2", transaction);
+  EXPECT_EQ(end(toolstack, transaction, true), "");
+  EXPECT_EQ(write(toolstack, "/tool/eth0.100/mtu", "1"), "EINVAL");
+  EXPECT_EQ(toolstack.call(support::kWatch, zstrings({"/watched", "t"})).error(), "");
+  EXPECT_EQ(toolstack.call(support::kWatch, zstrings({"/watched", "t"})).error(), "EEXIST");
   std::string error;
   for (int i = 0; error.empty(); ++i) {
     error = write(other, "data/" + std::to_string(i / 50) + '/' + std::to_string(i), "");
@@ -170,11 +177,15 @@ TEST_P(IngestStockTest, LogAndDumpsGiveTheSameTree) {
   const std::string changes = shell("git --git-dir " + history + " log main | grep -v data/[0-9]");
   for (const char* text :
        {"web5 (dom5): introduced", "web6 (dom6): released", "dom0: create backend/state 2",
-        "web5 (dom5): create data/odd", "refused WRITE /local/domain/5/name EACCES"}) {
+        "web5 (dom5): create data/odd", "refused WRITE /local/domain/5/name EACCES",
+        "refused WRITE /tool/eth0.100/mtu EINVAL", "refused WATCH /watched EEXIST", "attempt=2"}) {
     EXPECT_THAT(changes, HasSubstr(text));
   }
   EXPECT_THAT(query(history, {"log", "--op", "refused"}), HasSubstr("exceeded (" + error + ')'));
   EXPECT_THAT(query(history, {"blame", "web5:type"}), HasSubstr(" socket-"));
+  EXPECT_THAT(query(history, {"watches"}), HasSubstr(" /watched\n"));
+  EXPECT_THAT(run_vxs({"-R", history, "log", "--failed", "/local/domain/6/lost"}).out,
+              HasSubstr("the log does not show the cause"));
   const VxsResult vms = run_vxs({"--repository", history, "vms"});
   EXPECT_THAT(vms.out, HasSubstr("web6 (dom6)"));
   EXPECT_THAT(vms.err, testing::MatchesRegex("vxs: note: the input is a log[^\n]*\n"));
@@ -197,6 +208,24 @@ TEST_F(IngestTest, DumpHasNoTimesAuthorsOrSecrets) {
   EXPECT_THAT(text, HasSubstr(R"("time":null)"));
   EXPECT_THAT(shell("git --git-dir dump.git cat-file --batch --batch-all-objects"),
               testing::AllOf(HasSubstr("key=<redacted>"), Not(HasSubstr("hunter2"))));
+}
+
+TEST_F(IngestTest, AppliesConfiguredRedactionRules) {
+  std::string text;
+  for (const char* record :
+       {"A7 write /site/pin hunter2", "A7.1 write /site/pin hunter2", "A7.1 error EAGAIN",
+        "A7 watch /site hunter2 ", "A7 write /site/p.n hunter2", "A7 error EINVAL"}) {
+    text += std::string("[20200301T08:00:00.000Z]  ") + record + '\n';
+  }
+  write_file("log", text);
+  write_file("rules.toml", "[history]\nredact = ['/site/*']\n");
+  shell("$0 --config rules.toml ingest log");
+  EXPECT_THAT(shell("git --git-dir log.git cat-file --batch --batch-all-objects"),
+              testing::AllOf(HasSubstr("Conflicts-With"), Not(HasSubstr("hunter2"))));
+  EXPECT_THAT(run_vxs({"--config", write_file("bad.toml", "[history]\nredact = ["), "ingest",
+                       path("log"), "-o", path("out")})
+                  .err,
+              HasSubstr("cannot read the redaction rules"));
 }
 
 TEST_F(IngestTest, LongLogIsIndexedAndEndsAtItsLastLine) {

@@ -81,19 +81,65 @@ TEST(AccessLogTest, ErrorOfUnloggedRequestDoesNotCancelPrecedingWrite) {
                            "D5 error EQUOTA ", "A1 write /b 1", "A1 error EINVAL "}),
             (Lines{"dom5: /local/domain/5/data/a=1", "dom5: refused READ EACCES",
                    "dom5: /local/domain/5/data/a=2",
-                   "dom5: refused TRANSACTION_START EQUOTA quota=transactions", "socket-1: /b=1"}));
+                   "dom5: refused TRANSACTION_START EQUOTA quota=transactions", "socket-1: /b=1",
+                   "socket-1: refused unknown EINVAL"}));
 }
 
-TEST(AccessLogTest, LimitsRefusalEventsButCountsAll) {
-  const std::string event = "dom5: refused READ EACCES";
-  EXPECT_EQ(guest_records(Lines(100, "D5 error EACCES ")),
-            (Lines{event, event, event, event + " ×97"}));
+TEST(AccessLogTest, RecordsEveryRefusal) {
+  EXPECT_EQ(guest_records(Lines(100, "D5 error EACCES ")), Lines(100, "dom5: refused READ EACCES"));
+}
+
+TEST(AccessLogTest, RejectedPathIsNoDamage) {
+  EXPECT_EQ(
+      guest_records({"A1 write /eth0.100 x", "A1 w event /a t ", "A1 error EINVAL ",
+                     "A1 watch /b t ", "A1 w event /a t ", "A1 error EEXIST "}),
+      (Lines{"socket-1: refused WRITE /eth0.100 EINVAL", "socket-1: refused WATCH /b EEXIST"}));
+}
+
+/// Precedes `records` with the lines of an unfiltered log.
+std::string complete_log(const Lines& records) {
+  return access_log(with_guest({"A2 newconn", "D5 write data 1"})) + access_log(records);
+}
+
+TEST(AccessLogTest, OnlyEagainMakesAConflictAFailure) {
+  const Ingested log(
+      {complete_log({"A2.1 write /a 1", "A2.1 write /b 1", "A2.1 conflict", "r(1):A2.2 write /a 1",
+                     "A2.1 error EAGAIN ", "A2.3 write /a 2", "A2.3 conflict", "A2.3 error EAGAIN ",
+                     "A2.5 write /a 3", "A2.5 conflict", "r(5):A2.6 write /a 3", "r(5):A2.6 commit",
+                     "A2.7 write /open 1", "A2 endconn"})});
+  EXPECT_EQ(log.history.attempts, (Lines{"socket-2: conflict; write /a = 1; write /b = 1",
+                                         "socket-2: conflict, attempt 2; write /a = 2"}));
+  EXPECT_EQ(log.records().back(), "socket-2: /a=3");
+  EXPECT_EQ(log.report->counts.replays, 1U);
+}
+
+TEST(AccessLogTest, VerboseLogShowsReadsAbortsAndTheConflictingRequest) {
+  const Ingested log({complete_log(
+      {"A2.1 t start", "A2.1 read /a ", "A2.1 read /b ", "A2.1 error ENOENT ", "A2.1 write /c 1",
+       "A2.1 t end", "A2.1 conflict", "A2.2 t start", "r(1):A2.2 t start", "r(1):A2.2 read /a ",
+       "A2.2 t end", "A2.1 error EAGAIN ", "A2.3 t start", "A2.3 rm /d ", "A2.3 t end",
+       "A2.4 t start", "A2.4 write /e 1", "A2.4 t end", "A2.4 commit"})});
+  EXPECT_EQ(log.history.attempts,
+            (Lines{"socket-2: conflict at /a; read /a; read /b ENOENT; write /c = 1",
+                   "socket-2: aborted; rm /d"}));
+  EXPECT_EQ(log.records().back(), "socket-2: /e=1");
+}
+
+TEST(AccessLogTest, FollowsWatchesUntilLinesAreLost) {
+  const Ingested log(
+      {complete_log({"A2 watch /a t ", "A2 watch /a u 1 ", "D5 watch data t ", "D5 watch more t ",
+                     "D5 error EQUOTA ", "A2 unwatch /a u ", "A2 unwatch /absent t ", "A2 endconn",
+                     "D5 reset watches", "A9 newconn", "A9 watch @releaseDomain t "})});
+  EXPECT_EQ(log.history.watches, (Lines{"socket-2: watch /a 1", "socket-2: watch /a 2",
+                                        "dom5: watch /local/domain/5/data 3", "unwatch 2", "close",
+                                        "close", "lost", "socket-9: watch @releaseDomain 4"}));
 }
 
 TEST(AccessLogTest, ReleaseRemovesOwnedNodesAndHappensOnce) {
   EXPECT_EQ(guest_records({"A1 introduce 5 1044476 1 ", "A1 introduce 6 1 1 ", "A1 error EINVAL ",
                            "D5 endconn", "A1 release 5 "}),
-            (Lines{"released 5", "clean up after dom5 (released): -/local/domain/5/data"}));
+            (Lines{"socket-1: refused INTRODUCE EINVAL", "released 5",
+                   "clean up after dom5 (released): -/local/domain/5/data"}));
 }
 
 TEST(AccessLogTest, DomainsThatPredateTheLogAreInTheSnapshot) {

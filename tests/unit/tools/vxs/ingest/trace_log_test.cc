@@ -53,7 +53,7 @@ TEST(TraceLogTest, MatchesErrorsToPipelinedRequests) {
                      "IN 0xb INTRODUCE (6 1 1 )", "OUT 0xb ERROR (EINVAL )"}),
       (Lines{"dom5: /local/domain/5/a=1",
              "dom5: refused WRITE /local/domain/5/b ENOSPC quota=unknown",
-             "dom5: refused READ /vm EACCES"}));
+             "dom5: refused READ /vm EACCES", "socket-2: refused INTRODUCE EINVAL"}));
 }
 
 TEST(TraceLogTest, AppliesOnlyCommittedTransactions) {
@@ -64,6 +64,35 @@ TEST(TraceLogTest, AppliesOnlyCommittedTransactions) {
                  "0xb WRITE (/conflict 1)", "IN 0xb TRANSACTION_END (T )",
                  "OUT 0xb ERROR (EAGAIN )", "0xb TRANSACTION_START ( )", "0xb WRITE (/open 1)"}),
             (Lines{"dom0: /b=1", "socket-2: /a=1 /c=1"}));
+}
+
+TEST(TraceLogTest, RecordsFailedTransactionsWithTheirReplies) {
+  const Ingested log({trace_log({"CREATE connection 0xa",
+                                 "CREATE connection 0xb",
+                                 "0xb TRANSACTION_START ( )",
+                                 "IN 0xb DIRECTORY (/d )",
+                                 "OUT 0xb DIRECTORY (a b )",
+                                 "IN 0xb READ (/x )",
+                                 "OUT 0xb ERROR (ENOENT )",
+                                 "0xb WRITE (/x 1)",
+                                 "IN 0xb TRANSACTION_END (T )",
+                                 "OUT 0xb ERROR (EAGAIN )",
+                                 "0xb TRANSACTION_START ( )",
+                                 "0xb DIRECTORY (/d )",
+                                 "0xb TRANSACTION_END (T )",
+                                 "0xb TRANSACTION_START ( )",
+                                 "0xb WATCH (/w t )",
+                                 "0xb RM (/y )",
+                                 "0xb TRANSACTION_END (F )",
+                                 "0xb TRANSACTION_START ( )",
+                                 "0xb RM (/z )",
+                                 "DESTROY connection 0xb"})});
+  EXPECT_EQ(log.history.attempts,
+            (Lines{"socket-2: conflict; directory /d = a,b; read /x ENOENT; write /x = 1",
+                   "socket-2: unchanged, attempt 2; directory /d = OK", "socket-2: aborted; rm /y",
+                   "socket-2: disconnected; rm /z"}));
+  EXPECT_EQ(log.history.watches, (Lines{"socket-2: watch /w 1", "close"}));
+  EXPECT_EQ(log.records(), Lines{});
 }
 
 // Linux does this at every boot: one thread advertises features while another checks for a shutdown
