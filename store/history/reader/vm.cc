@@ -58,6 +58,10 @@ std::string linked_uuid_in(const TreeView& tree, DomId domid) {
 }
 
 tl::unexpected<Error> vm_not_found(const Repository& repository, std::string_view text) {
+  if (text.starts_with('#') && parse_integer<Seq>(text.substr(1))) {
+    return not_found(fmt::format("cannot find VM '{}': this is the number of a change", text),
+                     fmt::format("run 'vxs show {}'", text.substr(1)));
+  }
   const auto missing = repository.main_head().and_then(
       [&](const ObjectId& head) { return find_missing(repository, head); });
   return not_found(

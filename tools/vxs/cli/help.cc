@@ -42,14 +42,18 @@ constexpr std::array<std::pair<const char*, const char*>, 4> kPlaceholders{{
 
 /// Words that are not commands, and the commands that serve their purpose. `xl list` and
 /// `docker ps` list VMs.
-constexpr std::array<std::pair<std::string_view, std::string_view>, 7> kEquivalents{{
+constexpr std::array<std::pair<std::string_view, std::string_view>, 11> kEquivalents{{
     {"activity", "'top time'"},
     {"at", "'ls --at REV' or 'read --at REV'"},
     {"conflicts", "'log --failed' or 'top conflicts'"},
+    {"get", "'read'"},
     {"list", "'vms'"},
     {"names", "'vms --names'"},
     {"ps", "'vms'"},
     {"retention", "'status --history'"},
+    {"revert", "'restore'"},
+    {"rm", "the program 'xenstore-rm'"},
+    {"write", "the program 'xenstore-write'"},
 }};
 
 /// Pairs of a term and its explanation.
@@ -172,8 +176,10 @@ std::string describe_unknown_option(const CLI::App& command, const std::string& 
       names.insert(names.end(), option->get_lnames().begin(), option->get_lnames().end());
     }
   }
+  // Git's --stat is no abbreviation of --state-dir.
+  const bool may_be_typo = name.starts_with("--") && name != "--stat";
   return fmt::format("unknown option '{}'{}", name,
-                     name.starts_with("--") ? did_you_mean(name.substr(2), names, "--") : "");
+                     may_be_typo ? did_you_mean(name.substr(2), names, "--") : "");
 }
 
 /// Describes the first argument that no command or option accepted.

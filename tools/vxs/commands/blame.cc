@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 
+#include "store/base/text.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/cli/shared_options.hh"
@@ -23,18 +24,66 @@ struct BlameOptions {
   std::string path, revision;
 };
 
-void write_blame_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels,
-                      const std::string& text) {
-  if (commit.is_boundary()) {
-    out.write(Colour::kDim, fmt::format("{:>8}  {:<26}  {:<14}", "-", "-", "(missing)"));
-    out.write(" " + text + "\n");
-    return;
+/// A pipe gets full paths and times. A terminal gets a heading with the subtree and the date of its
+/// last change, and lines that are relative to both.
+class BlameLines {
+ public:
+  BlameLines(Output& out, reader::VmLabels& labels, std::string root)
+      : out_(out), labels_(labels), root_(std::move(root)) {}
+
+  void write_heading(const std::vector<reader::BlamedNode>& nodes) {
+    if (!out_.is_terminal()) return;
+    for (const reader::BlamedNode& node : nodes) {
+      for (const auto* const commit : {&node.value_change, &node.perms_change}) {
+        date_ = std::max(date_, date_of(*commit));
+        seq_width_ = std::max(seq_width_, fmt::formatted_size("#{}", commit->seq()));
+      }
+    }
+    write_hanging(out_, {Colour::kBold, date_.empty() ? root_ : date_ + "  " + root_}, 0);
   }
-  out.write(Colour::kYellow, fmt::format("{:>8}", commit.seq()));
-  out.write(Colour::kDim, fmt::format("  {}  ", format_commit_time(commit)));
-  out.write(Colour::kCyan, fmt::format("{:<14}", commit_author(commit, labels)));
-  out.write(" " + text + "\n");
-}
+
+  void write(const reader::HistoryCommit& commit, std::string_view path, const std::string& text) {
+    if (out_.is_terminal()) return write_short(commit, path, text);
+    if (commit.is_boundary()) {
+      out_.write(Colour::kDim, fmt::format("{:>8}  {:<26}  {:<14}", "-", "-", "(missing)"));
+    } else {
+      out_.write(Colour::kYellow, fmt::format("{:>8}", commit.seq()));
+      out_.write(Colour::kDim, fmt::format("  {}  ", format_commit_time(commit)));
+      out_.write(Colour::kCyan, fmt::format("{:<14}", commit_author(commit, labels_)));
+    }
+    out_.write(fmt::format(" {}{}\n", path, text));
+  }
+
+ private:
+  static std::string date_of(const reader::HistoryCommit& commit) {
+    if (commit.is_boundary() || !commit.source().has_times()) return {};
+    const std::string time = format_timestamp_ms(commit.time_us);
+    return time.substr(0, time.find(' '));
+  }
+
+  void write_short(const reader::HistoryCommit& commit, std::string_view path,
+                   const std::string& text) {
+    const bool is_missing = commit.is_boundary();
+    std::string time = date_of(commit);
+    if (!time.empty() && time == date_) time = format_time_of_day(commit.time_us);
+    time = fmt::format("{:<12} ", time.empty() ? "-" : time);
+    const std::string seq =
+        fmt::format("{:<{}} ", is_missing ? "-" : fmt::format("#{}", commit.seq()), seq_width_);
+    const std::string author =
+        fmt::format("{:<12} ", is_missing ? "(missing)" : commit_author(commit, labels_));
+    out_.write(Colour::kDim, time);
+    out_.write(Colour::kYellow, seq);
+    out_.write(Colour::kCyan, author);
+    if (consume_prefix(path, root_)) consume_prefix(path, "/");
+    write_hanging(out_, {Colour::kNone, std::string(path.empty() ? "." : path) + text},
+                  display_width(time + seq + author));
+  }
+
+  Output& out_;
+  reader::VmLabels& labels_;
+  std::string root_, date_;
+  std::size_t seq_width_ = 0;
+};
 
 void add_commit(Json& json, const std::string& prefix, const reader::HistoryCommit& commit,
                 reader::VmLabels& labels) {
@@ -62,8 +111,8 @@ Json overwritten_json(const std::vector<Collision>& collisions) {
   return json;
 }
 
-Result<void> print(Context& context, reader::VmLabels& labels, const reader::BlamedNode& node,
-                   bool may_be_stale) {
+Result<void> print(Context& context, BlameLines& lines, reader::VmLabels& labels,
+                   const reader::BlamedNode& node, bool may_be_stale) {
   const std::string perms = display_permissions(node.perms);
   const auto lost = VXS_TRY(find_overwritten(node.value_change, labels, node.path));
   const auto lost_by_perms = VXS_TRY(find_overwritten(node.perms_change, labels, node.path));
@@ -79,12 +128,12 @@ Result<void> print(Context& context, reader::VmLabels& labels, const reader::Bla
     context.out.write(json_line("blame", std::move(json)));
     return {};
   }
-  write_blame_line(context.out, node.value_change, labels,
-                   node.path + " = " + display_value(node.value) +
-                       (may_be_stale ? " (may be stale)" : "") + describe_overwritten(lost));
+  lines.write(node.value_change, node.path,
+              " = " + display_value(node.value) + (may_be_stale ? " (may be stale)" : "") +
+                  describe_overwritten(lost));
   if (node.perms_change.id != node.value_change.id) {
-    write_blame_line(context.out, node.perms_change, labels,
-                     node.path + " permissions " + perms + describe_overwritten(lost_by_perms));
+    lines.write(node.perms_change, node.path,
+                " permissions " + perms + describe_overwritten(lost_by_perms));
   }
   return {};
 }
@@ -110,8 +159,10 @@ int run(Context& context, const BlameOptions& options) {
   const auto nodes = reader::blame(*repository, found->commit, found->path);
   if (!nodes) return report(context, nodes.error());
   reader::VmLabels labels(*repository);
+  BlameLines lines(context.out, labels, found->path);
+  if (!context.json()) lines.write_heading(*nodes);
   for (const reader::BlamedNode& node : *nodes) {
-    const auto printed = print(context, labels, node, found->stale.covers(node.path));
+    const auto printed = print(context, lines, labels, node, found->stale.covers(node.path));
     if (!printed) return report(context, printed.error());
   }
   const auto head = reader::read_commit_head(*repository, found->commit);

@@ -269,8 +269,14 @@ class VmLister {
     line.write(Colour::kDim,
                start.is_inferred ? "-       " : format_time_of_day(start.time_us).substr(0, 8));
     line.write(Colour::kNone, fmt::format(" {:>8}  ", duration));
-    line.write(colour, fmt::format("{:<24}  {}", format_devices(diagnosis), state));
-    context_.out.write("\n");
+    constexpr std::size_t kDevicesColumn = kLabelWidth + 20;
+    const std::string devices = format_devices(diagnosis);
+    std::string text = fmt::format("{:<24}  {}", devices, state);
+    const std::size_t width = context_.out.width();
+    if (width != 0 && kDevicesColumn + display_width(text) > width) {
+      text = devices.empty() ? state : devices + "; " + state;
+    }
+    write_hanging(context_.out, {colour, text}, kDevicesColumn);
   }
 
   Context& context_;

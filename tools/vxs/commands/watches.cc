@@ -50,16 +50,62 @@ std::string client_name(const client::Watcher& watcher, xs_handle* store,
   return label->second;
 }
 
-void print_line(Output& out, const client::Watcher& watcher, const std::string& name) {
-  TerminalLine line(out);
-  line.write(Colour::kCyan, fmt::format("{:<20} ", escape_line_breaks(name)));
-  line.write(
-      watcher.events.dropped == 0 ? Colour::kNone : Colour::kRed,
-      fmt::format("{:>8} {:>7} {:>9} {:>7} {:>7}  ", watcher.events.sent, watcher.events.merged,
-                  watcher.events.coalesced, watcher.events.dropped, watcher.events.unread));
-  line.write(Colour::kNone, watcher.path);
-  line.write(Colour::kDim, "  " + display_value(watcher.token));
-  out.write("\n");
+struct WatchRow {
+  std::string client, from, until, path;
+};
+
+std::string watch_revision(Seq seq, bool is_exact) {
+  return fmt::format("#{}{}", seq, is_exact ? "" : "?");
+}
+
+void print_watch_table(Output& out, std::vector<WatchRow> rows, bool with_ends) {
+  rows.insert(rows.begin(), {"CLIENT", "FROM", "UNTIL", "PATH"});
+  for (const auto column : {&WatchRow::client, &WatchRow::from, &WatchRow::until}) {
+    std::size_t width = 0;
+    for (const WatchRow& row : rows) width = std::max(width, (row.*column).size());
+    for (WatchRow& row : rows) (row.*column).resize(width + 2, ' ');
+  }
+  for (const WatchRow& row : rows) {
+    const bool is_heading = &row == rows.data();
+    out.write(is_heading ? Colour::kBold : Colour::kCyan, row.client);
+    out.write(is_heading ? Colour::kBold : Colour::kYellow,
+              with_ends ? row.from + row.until : row.from);
+    out.write(is_heading ? Colour::kBold : Colour::kNone, row.path);
+    out.write("\n");
+  }
+}
+
+using WatchStarts = std::map<std::pair<ConnectionId, std::string>, std::string>;
+
+/// Returns the FROM column of the current watches, by connection and path.
+Result<WatchStarts> read_watch_starts(Context& context) {
+  const auto repository = VXS_TRY(open_history(context));
+  const auto head = VXS_TRY(repository.main_head());
+  const auto events = VXS_TRY(reader::read_watches_at(repository, head, {}));
+  WatchStarts starts;
+  if (!events) return starts;
+  for (const store::WatchEvent& event : *events) {
+    if (!event.is_watch()) continue;
+    const auto [start, is_new] = starts.try_emplace(
+        {event.connection, event.path},
+        watch_revision(event.seq, event.kind == store::WatchEvent::Kind::kWatch));
+    // The history has no tokens, which distinguish the watches of a connection on one path.
+    if (!is_new && !start->second.ends_with('?')) start->second += '?';
+  }
+  return starts;
+}
+
+std::string describe_event_counts(const client::Watcher& watcher) {
+  const auto& events = watcher.events;
+  std::string text = fmt::format("{} delivered", events.sent);
+  const auto add = [&](std::uint64_t count, std::string_view name) {
+    if (count != 0) text += fmt::format(", {} {}", count, name);
+  };
+  add(events.merged, "merged");
+  add(events.coalesced, "coalesced");
+  add(events.dropped, "dropped");
+  add(events.unread, "unread");
+  return text;
 }
 
 Json watcher_json(const client::Watcher& watcher, const std::string& name) {
@@ -100,25 +146,27 @@ int list_live_watches(Context& context, const WatchesOptions& options) {
   if (watchers->empty()) {
     return report(context, not_found("no watches match " + path, kEndedWatchesHint));
   }
-  if (!context.json()) {
-    TerminalLine(context.out)
-        .write(Colour::kBold,
-               "CLIENT                 EVENTS  MERGED COALESCED DROPPED  UNREAD  PATH  TOKEN");
-    context.out.write("\n");
-  }
   std::map<DomId, std::string> labels;
-  bool in_descendants = false;
-  for (const client::Watcher& watcher : *watchers) {
-    const std::string name = client_name(watcher, store->get(), labels);
-    if (context.json()) {
-      context.out.write(json_line("watch", watcher_json(watcher, name)));
-      continue;
+  if (context.json()) {
+    for (const client::Watcher& watcher : *watchers) {
+      context.out.write(
+          json_line("watch", watcher_json(watcher, client_name(watcher, store->get(), labels))));
     }
-    if (watcher.is_descendant && !in_descendants)
-      context.out.write("Watches on descendants (fire only if the node is removed):\n");
-    in_descendants = watcher.is_descendant;
-    print_line(context.out, watcher, name);
+    return kExitOk;
   }
+  WatchStarts starts = read_watch_starts(context).value_or(WatchStarts{});
+  std::vector<WatchRow> rows;
+  std::map<ConnectionId, StyledText> totals;
+  for (const client::Watcher& watcher : *watchers) {
+    const std::string name = escape_line_breaks(client_name(watcher, store->get(), labels));
+    rows.push_back({name, starts.try_emplace({watcher.connection, watcher.path}, "?").first->second,
+                    "", watcher.path});
+    totals[watcher.connection] = {watcher.events.dropped == 0 ? Colour::kNone : Colour::kRed,
+                                  fmt::format("  {}: {}", name, describe_event_counts(watcher))};
+  }
+  print_watch_table(context.out, std::move(rows), false);
+  context.out.write("\nEvents for all watches of each connection:\n");
+  for (const auto& [connection, line] : totals) write_hanging(context.out, line, 0);
   return kExitOk;
 }
 
@@ -200,32 +248,15 @@ class RecordedWatchList {
   }
 
   void print_table(Output& out, bool with_ends) {
-    struct Row {
-      std::string client, from, until, path;
-    };
-    std::vector<Row> rows{{"CLIENT", "FROM", "UNTIL", "PATH"}};
-    const auto revision = [](Seq seq, bool is_exact) {
-      return fmt::format("#{}{}", seq, is_exact ? "" : "?");
-    };
+    std::vector<WatchRow> rows;
+    rows.reserve(periods_.size());
     for (const auto& [watch, end] : periods_) {
       rows.push_back({escape_line_breaks(formatter_.client(watch)),
-                      revision(watch.seq, watch.kind == store::WatchEvent::Kind::kWatch),
-                      end ? revision(end->seq, watch_end_reason(*end) != "unknown") : "-",
+                      watch_revision(watch.seq, watch.kind == store::WatchEvent::Kind::kWatch),
+                      end ? watch_revision(end->seq, watch_end_reason(*end) != "unknown") : "-",
                       WatchFormatter::path(watch)});
     }
-    for (const auto column : {&Row::client, &Row::from, &Row::until}) {
-      std::size_t width = 0;
-      for (const Row& row : rows) width = std::max(width, (row.*column).size());
-      for (Row& row : rows) (row.*column).resize(width + 2, ' ');
-    }
-    for (const Row& row : rows) {
-      const bool is_heading = &row == rows.data();
-      out.write(is_heading ? Colour::kBold : Colour::kCyan, row.client);
-      out.write(is_heading ? Colour::kBold : Colour::kYellow,
-                with_ends ? row.from + row.until : row.from);
-      out.write(is_heading ? Colour::kBold : Colour::kNone, row.path);
-      out.write("\n");
-    }
+    print_watch_table(out, std::move(rows), with_ends);
   }
 
   WatchFormatter& formatter_;
