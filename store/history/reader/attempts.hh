@@ -38,7 +38,7 @@ struct RetryChain {
 
 /// Stands for the failed transactions of a guest that were not recorded.
 struct OmittedAttempts {
-  std::optional<DomId> domid;  ///< Absent for an ingested history, which has none for any client.
+  std::optional<DomId> domid;  ///< Absent for the limits of an ingested history.
   Seq first_seq = 0;           ///< The first omitted record.
   std::int64_t start_us = 0;
   std::string reason;  ///< For example "over history quota". Escaped.

@@ -1,0 +1,44 @@
+#!/usr/bin/python3
+"""Compares the ingested logs with a plain search of their text. Requires VXS_BUILD_DIR."""
+
+import json
+import lzma
+import re
+import subprocess
+import tempfile
+import unittest
+
+from why_test import RECORDINGS, VXS
+
+
+def vxs(*arguments, text=None):
+    result = subprocess.run([VXS, "--json", *arguments], input=text, capture_output=True, text=True)
+    assert result.returncode in (0, 1), result.stderr
+    return [json.loads(line) for line in result.stdout.splitlines()]
+
+
+class IngestTest(unittest.TestCase):
+    def check(self, text, repository):
+        def count(pattern):
+            return len(re.findall(pattern, text))
+
+        [summary] = vxs("ingest", "-", "--output", repository, text=text)
+        self.assertEqual(summary["conflict_count"], count("EAGAIN"))
+        self.assertEqual(summary["replay_count"], count(r"r\(\d+\):\S+ +commit"))
+        refused = [each for each in vxs("-R", repository, "log", "--op", "refused") if "seq" in each]
+        self.assertEqual(len(refused), count(r"( error +|ERROR \()E(?!NOENT|AGAIN)"))
+        watches = vxs("-R", repository, "watches", "--all")
+        self.assertEqual(len(watches), count(r" [AD]\d+ +watch | WATCH \(OK"))
+        self.assertEqual(sum(each["end_reason"] == "removed" for each in watches),
+                         count(r" [AD]\d+ +unwatch | UNWATCH \(OK"))
+
+    def test_counts_agree(self):
+        logs = sorted(RECORDINGS.glob("*/*.log.xz"))
+        self.assertTrue(logs)
+        for path in logs:
+            with self.subTest(path), tempfile.TemporaryDirectory() as directory:
+                self.check(lzma.decompress(path.read_bytes()).decode(), f"{directory}/log.git")
+
+
+if __name__ == "__main__":
+    unittest.main()
