@@ -70,6 +70,11 @@ vxs_add_test(tutorial
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tutorial_test ${PROJECT_BINARY_DIR}
   RUNS vxenstored vxs)
 
+vxs_add_test(client_guide
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tutorial_test ${PROJECT_BINARY_DIR}
+    --page ${PROJECT_SOURCE_DIR}/docs/how-to/test-a-client.md
+  RUNS vxenstored vxs)
+
 vxs_add_test(xen_tables
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/xen_tables_test.py
   RUNS vxenstored vxs)
