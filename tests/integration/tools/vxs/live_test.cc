@@ -102,6 +102,9 @@ TEST_F(LiveTest, WatchesListsClientsAndEventCounts) {
   EXPECT_EQ(watches[0]["triggers_on"], "change");
   EXPECT_EQ(watches[0]["pid"], getpid());
   EXPECT_EQ(watches[0]["delivered"], 400);
+  EXPECT_THAT(vxs({"watches", "/tool/x"}).out,
+              testing::MatchesRegex(
+                  "CLIENT +FROM +PATH\n.* /tool\n\nEvents[^\n]*\n[^\n]*: 400 delivered[^\n]*\n"));
   EXPECT_EQ(SampleTest::parse_json_lines(vxs({"--json", "watches", "/"}).out).at(0)["triggers_on"],
             "removal");
 }

@@ -91,6 +91,10 @@ class SavedHistoryTest(unittest.TestCase):
         self.assertNotIn("--starts", self.vxs("diff 5 typo").stderr)
         self.assertIn("did you mean 'vxs -R races.git top conflicts'?", self.vxs("top conflict").stderr)
         self.assertNotIn("did you mean", self.vxs("top /absent").stderr)
+        self.assertNotIn("did you mean", self.vxs("log --stat").stderr)
+        for command, advice in (("get", "'read'"), ("write", "'xenstore-write'"), ("revert", "'restore'"),
+                                ("why #184", "'vxs -R races.git show 184'")):
+            self.assertIn(advice, self.vxs(command).stderr)
 
     def test_ingest_reports_that_its_default_name_is_taken(self):
         (self.directory / "dump.txt").write_text('/a = "1"\n')
