@@ -1,4 +1,4 @@
-// Takes the documentation's screenshots from recordings of a real host, in the light and dark
+// Takes the documentation's screenshots from a recording of a real host, in the light and dark
 // colour schemes: the diagnosis of a VM whose bridge did not exist, and a transaction that was
 // retried. Usage: node screenshots.mjs WORK_DIR OUTPUT_DIR
 import {
@@ -12,11 +12,11 @@ import {
 
 const [workDir, outputDir] = process.argv.slice(2);
 const browser = await startBrowser();
+const repository = `${workDir}/host.git`;
+await loadRecording('vxenstored/sample.fast-export', repository);
 
 /// `findRoute(query)` returns the route to show. The picture is taken once `selectors` are visible.
-async function capture(name, recording, viewport, findRoute, selectors) {
-  const repository = `${workDir}/${recording}.git`;
-  await loadRecording(`vxenstored/${recording}.fast-export`, repository);
+async function capture(name, viewport, findRoute, selectors) {
   const server = await startServer(['--repository', repository]);
   const route = await findRoute((...args) => vxs(['--repository', repository, ...args]));
   const page = await openPage(browser, server, {
@@ -35,7 +35,7 @@ async function capture(name, recording, viewport, findRoute, selectors) {
   await server.stop();
 }
 
-await capture('web-ui', 'basic', { width: 1200, height: 720 }, () => 'timeline?vm=vm02', [
+await capture('web-ui', { width: 1200, height: 720 }, () => 'timeline?vm=vm02', [
   '.span.failed',
   '.card.open',
   '#vm-problems',
@@ -43,7 +43,6 @@ await capture('web-ui', 'basic', { width: 1200, height: 720 }, () => 'timeline?v
 ]);
 await capture(
   'transactions',
-  'races',
   { width: 1400, height: 830 },
   async (query) =>
     `transactions?change=${(await query('log', '--failed', 'web2:memory/target'))[0].seq}`,
