@@ -289,6 +289,8 @@ void Replay::add_step(LogEvent&& event) {
       open_transaction(event, 2 * sizeof event + event.path.size() + event.value.size() +
                                   event.perms.size() * sizeof(protocol::PermEntry));
   transaction.replayed = event.replayed;
+  // The reply might be that of a missing request, whose value would then escape redaction.
+  if (may_lack_lines()) event.has_reply = false;
   if (const auto retries = retries_.find(event.client);
       retries != retries_.end() && transaction.requests.empty() && event.replayed == 0) {
     transaction.attempt.retry =
@@ -383,8 +385,7 @@ void Replay::discard_transactions(Client client) {
 
 Result<void> Replay::close(Client client) {
   // In other logs, a transaction may only appear to be open.
-  const bool shows_every_end =
-      !is_access_log() && !source_.has(store::Caveat::kFiltered) && counts_.gaps == 0;
+  const bool shows_every_end = !is_access_log() && !may_lack_lines();
   for (auto it = transactions_.lower_bound({client, 0});
        shows_every_end && it != transactions_.end() && it->first.first == client; ++it) {
     if (!it->second.modifies()) continue;

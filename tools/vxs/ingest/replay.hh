@@ -142,6 +142,9 @@ class Replay {
   /// The result is valid until the next call.
   store::Origin origin_of(Client client);
   void clear_tree();
+  [[nodiscard]] bool may_lack_lines() const noexcept {
+    return source_.has(store::Caveat::kFiltered) || source_.has(store::Caveat::kSkipped);
+  }
   [[nodiscard]] bool is_access_log() const noexcept {
     return source_.kind == store::HistorySource::Kind::kAccessLog;
   }
