@@ -27,6 +27,7 @@ class IngestTest(unittest.TestCase):
         self.assertEqual(summary["replay_count"], count(r"r\(\d+\):\S+ +commit"))
         refused = [each for each in vxs("-R", repository, "log", "--op", "refused") if "seq" in each]
         self.assertEqual(len(refused), count(r"( error +|ERROR \()E(?!NOENT|AGAIN)"))
+        self.assertEqual([each for each in vxs("-R", repository, "top", "conflicts") if "path" in each], [])
         watches = vxs("-R", repository, "watches", "--all")
         self.assertEqual(len(watches), count(r" [AD]\d+ +watch | WATCH \(OK"))
         self.assertEqual(sum(each["end_reason"] == "removed" for each in watches),

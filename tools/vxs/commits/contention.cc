@@ -119,7 +119,8 @@ class ContentionCounter {
 
   void add(const reader::HistoryCommit& commit, const Collision& collision,
            const CollisionKind& kind) {
-    std::string label = labels_.path(commit, collision.path);
+    std::string label =
+        collision.path.empty() ? "(unknown path)" : labels_.path(commit, collision.path);
     if (collision.is_duplicate_name) label += " (same name for two domains)";
     ContendedPath& row = paths_[{collision.path, label}];
     if (row.pairs.empty()) {

@@ -4,6 +4,7 @@
 
 #include <array>
 
+#include "store/base/time_text.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
@@ -12,9 +13,14 @@ namespace vxs::tools {
 
 StyledText describe_race(const reader::Race& race, reader::VmLabels& labels) {
   using enum reader::Race::Kind;
-  const std::string when = fmt::format("{} {} #{} by {}", format_elapsed(race.interval_us),
-                                       race.kind == kEarlyDenial ? "before" : "after",
-                                       race.other.seq(), commit_client(race.other, labels));
+  // A trace log or syslog has only whole seconds.
+  const bool is_coarse = race.other.source().is_ingested() && race.other.time_us % kSecondUs == 0 &&
+                         race.interval_us % kSecondUs == 0;
+  const std::string interval = is_coarse ? "under " + format_elapsed(race.interval_us + kSecondUs)
+                                         : format_elapsed(race.interval_us);
+  const std::string when =
+      fmt::format("{} {} #{} by {}", interval, race.kind == kEarlyDenial ? "before" : "after",
+                  race.other.seq(), commit_client(race.other, labels));
   switch (race.kind) {
     case kRecreated:
       return {Colour::kYellow, fmt::format("recreated {} {} removed it",
