@@ -5,9 +5,11 @@
 
 #include <array>
 #include <cstdlib>
+#include <filesystem>
 #include <string>
 #include <vector>
 
+#include "daemon/config/runtime_directory.hh"
 #include "store/history/format/message_parts.hh"
 #include "store/history/git/commit_object.hh"
 #include "tools/vxs/commands/commands.hh"
@@ -58,9 +60,18 @@ std::vector<std::string> subprocess_args(const CommonOptions& common) {
 }
 
 /// A saved history is usually read on a workstation, which has a browser but no daemon and
-/// therefore no runtime directory.
+/// therefore no runtime directory. A private daemon usually runs on a workstation too.
 std::string default_listen_address(const CommonOptions& common, const Location& location) {
-  return common.repository.empty() ? location.runtime_dir + "/web.socket" : "127.0.0.1:0";
+  const bool is_host =
+      common.repository.empty() && location.runtime_dir == config::kHostRuntimeDirectory;
+  return is_host ? location.runtime_dir + "/web.socket" : "127.0.0.1:0";
+}
+
+/// Returns the part of the URL that tells the page which kind of history it shows.
+const char* source_parameter(const CommonOptions& common) {
+  if (common.repository.empty()) return "";
+  std::error_code ignored;
+  return std::filesystem::is_regular_file(common.repository, ignored) ? "&copy=report" : "&copy=1";
 }
 
 void print_instructions(Context& context, const web::Listener& listener, const std::string& host,
@@ -68,7 +79,7 @@ void print_instructions(Context& context, const web::Listener& listener, const s
   const int port = listener.port == 0 ? kDefaultTunnelPort : listener.port;
   // The token goes in the URL fragment, which browsers do not send to the server.
   const std::string url = fmt::format("http://localhost:{}/#host={}{}&token={}", port, host,
-                                      context.common.repository.empty() ? "" : "&copy=1", token);
+                                      source_parameter(context.common), token);
   const passwd* const user = ::getpwuid(::geteuid());
   const std::string ssh =
       fmt::format("ssh -CN -L {}:{} {}@{}", port,
@@ -96,6 +107,7 @@ int run(Context& context, const WebOptions& options) {
   if (!host) return report(context, host.error());
   // A query that is still connecting to a hung daemon has changed this variable (open_store.cc).
   ::setenv("XENSTORED_PATH", location->socket.c_str(), 1);
+  ::setenv(kUnpackedReportVariable, location->history_dir.c_str(), 1);
   const std::string listen_address =
       options.listen.empty() ? default_listen_address(context.common, *location) : options.listen;
   auto listener = web::listen_on(listen_address);
@@ -124,7 +136,8 @@ Command web_command() {
   command
       .add("--listen", &options.listen,
            "Listen on this port of 127.0.0.1 (0: any free port) or on this Unix socket "
-           "(default: web.socket in /run/vxenstored; with --repository, any free port)")
+           "(default: web.socket in /run/vxenstored; with --repository or a private daemon, any "
+           "free port)")
       .takes("PORT|SOCKET")
       .normalised_by(web::with_loopback_host);
   command.declare(kReadsHistory);

@@ -3,20 +3,50 @@
 import { useEffect, useLayoutEffect, useState } from './preact.js';
 import { withTimeZone } from './time.js';
 
+const sessionKeys = ['token', 'host', 'copy'];
+const storeSession = (session) =>
+  sessionKeys.forEach((key) => sessionStorage.setItem(key, session[key] ?? ''));
+const authorisation = (token) => ({ Authorization: `Bearer ${token ?? ''}` });
+
 /// Moves the parameters of the URL that `vxs web` prints (#host=xen1&token=…) into session storage,
 /// which is private to this tab. Returns false if the URL has no token.
 export function storeTokenFromUrl() {
   const params = new URLSearchParams(location.hash.slice(1));
   if (!params.has('token')) return false;
-  sessionStorage.setItem('token', params.get('token'));
-  sessionStorage.setItem('host', params.get('host') ?? '');
-  sessionStorage.setItem('copy', params.get('copy') ?? '');
+  storeSession(Object.fromEntries(params));
   history.replaceState(null, '', '#/');
   return true;
 }
+
+/// Passes the token between the open tabs of this origin, so that a link works in a new tab. The
+/// promise resolves once this tab has a token. A cookie would also reach servers on other ports of
+/// localhost, and local storage would keep the token for the next program that uses this port.
+export function shareToken() {
+  const channel = new BroadcastChannel('session');
+  const hasToken = () => Boolean(sessionStorage.getItem('token'));
+  return new Promise((resolve) => {
+    channel.onmessage = async ({ data }) => {
+      if (data === 'request') {
+        if (hasToken()) channel.postMessage({ ...sessionStorage });
+      } else if (!hasToken()) {
+        // The other tab may be left over from an earlier server.
+        const request = { method: 'HEAD', headers: authorisation(data.token) };
+        const response = await fetch('/api/status', request).catch(() => null);
+        if (!response?.ok) return;
+        storeSession(data);
+        resolve();
+      }
+    };
+    if (hasToken()) resolve();
+    else channel.postMessage('request');
+  });
+}
+
 export const hostName = () => sessionStorage.getItem('host') ?? '';
 /// Returns true if the history comes from --repository rather than from the host's own daemon.
 export const isExternalRepository = () => Boolean(sessionStorage.getItem('copy'));
+/// Returns true if that history is a file from `vxs report`.
+export const isReport = () => sessionStorage.getItem('copy') === 'report';
 
 /// Guests control names and values. Invisible characters and bidirectional controls are escaped as
 /// in vxs: \n, \x1b, \u202e.
@@ -76,7 +106,7 @@ function apiUrl(command, fields) {
 /// unreachable.
 export async function* streamRows(command, fields = {}, signal = undefined) {
   const response = await fetch(apiUrl(command, fields), {
-    headers: { Authorization: `Bearer ${sessionStorage.getItem('token') ?? ''}` },
+    headers: authorisation(sessionStorage.getItem('token')),
     signal,
   });
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -150,7 +180,11 @@ export function followHistory(onStatus) {
   async function listen(signal) {
     for (let retryDelay = 1000; !signal.aborted; retryDelay = Math.min(2 * retryDelay, 15_000)) {
       try {
-        for await (const row of streamRows('log', { follow: 1, graph: 1, limit: 1 }, signal)) {
+        for await (const row of streamRows(
+          'log',
+          { path: '/', follow: 1, graph: 1, limit: 1 },
+          signal,
+        )) {
           if (row.note === undefined) onStatus('live');
           retryDelay = 1000;
           scheduleRefresh();
@@ -222,7 +256,7 @@ export function useQuery(
       let lastUpdate = performance.now();
       try {
         for await (const row of streamRows(command, fields, controller.signal)) {
-          if (/^(ambiguous_time|expired|missing|omitted_attempts|watch_note)\//.test(row.schema))
+          if (/^(ambiguous_time|expired|missing|omitted_\w+|\w+_note)\//.test(row.schema))
             expired.push(row);
           else if (row.note === undefined) rows.push(row);
           else note = row.note;

@@ -1,7 +1,7 @@
 // The Tree view: browses the Xenstore tree at any revision, and highlights the nodes that differ
 // from another revision. A node's panel lists its changes.
 import { ChangeList, Steppers, useNewestChange } from './changes.js';
-import { isExternalRepository, useQuery } from './client.js';
+import { isExternalRepository, isReport, useQuery } from './client.js';
 import { html, useEffect, useMemo, useRef, useState } from './preact.js';
 import { navigate, routeUrl, urlWith, useDraftFields } from './route.js';
 import { formatDateTime, parseTime } from './time.js';
@@ -149,7 +149,7 @@ function NodePanel({ path, tree: { at, isFixed }, route }) {
     isComplete,
   } = useQuery('read', { at: at || 'now', path }, options);
   const changes = useQuery('log', { path, until: at, limit: 20 }, options);
-  const [last] = changes.rows;
+  const last = changes.rows.find((row) => !row.refusal);
   const close = urlWith({ path: '' });
   if (error?.status === 400)
     return html`<${Panel} title=${path} close=${close}><${Placeholder} error=${error} /><//>`;
@@ -189,6 +189,7 @@ function NodePanel({ path, tree: { at, isFixed }, route }) {
         at &&
         node &&
         last?.seq &&
+        !isReport() &&
         html`
           <p class="muted">To preview restoring this subtree, run on the host:</p>
           <${Command} name="restore" options=${{ at: last.seq }} operands=${[node.path]}

@@ -6,6 +6,14 @@ import { explainPermissions, explainValue, isErrorValue } from './xen.js';
 
 /// The latest object from `vxs status`, or null until it has been loaded.
 export const StatusContext = createContext(null);
+/// The note on the history as a whole, which vxs repeats at the start of every message.
+export const NoteContext = createContext(null);
+
+/// Returns the note or error of a query, without the part that the top of the page shows.
+export function useMessage({ error, note }) {
+  const general = useContext(NoteContext) ?? '';
+  return (error?.message ?? note ?? '').replace(general, '').replace(/^\\n/, '');
+}
 
 export const formatCount = (count, noun) =>
   `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
@@ -30,10 +38,10 @@ export function Panel({ title, close, kind, tools, children }) {
 
 /// Shown instead of an empty result: the error, a loading message or `emptyText`.
 export function Placeholder({ error, isComplete, emptyText }) {
-  if (error && error.status !== 404) return html`<p class="placeholder error">${error.message}</p>`;
+  const reason = useMessage({ error });
+  if (error && error.status !== 404) return html`<p class="placeholder error">${reason}</p>`;
   if (!isComplete && !error) return html`<p class="placeholder">Loading…</p>`;
   // vxs explains why it found nothing, for example because the history has expired.
-  const reason = error?.message ?? '';
   const isNew = reason !== '' && reason.toLowerCase() !== emptyText?.toLowerCase();
   return html`<p class="placeholder">${emptyText}${isNew && html`<small>${reason}</small>`}</p>`;
 }
@@ -50,7 +58,9 @@ export function Expired({ ranges }) {
     const loss = range.schema.startsWith('expired/') ? 'has expired' : 'is missing';
     return `History ${period} ${loss} (${reason}).`;
   };
-  return ranges.map((range) => html`<p class="note expired">${describe(range)}</p>`);
+  return [...new Set(ranges.map(describe))].map(
+    (text) => html`<p class="note expired">${text}</p>`,
+  );
 }
 
 /// A button that opens a drop-down. Navigation, Esc and a click elsewhere close it.
@@ -98,7 +108,7 @@ const shellQuote = (text) =>
     : `'${text.replaceAll("'", "'\\''")}'`;
 
 /// Shows the vxs command that prints the same data, with a button that copies it. Options with an
-/// empty value and empty operands are omitted.
+/// empty value and empty operands are omitted, and an array repeats an option.
 /// `prefix` replaces the program and options that select the displayed history.
 export function Command({ name, options = {}, operands = [], prefix }) {
   const status = useContext(StatusContext);
@@ -109,6 +119,7 @@ export function Command({ name, options = {}, operands = [], prefix }) {
   const words = [
     name,
     ...Object.entries(options)
+      .flatMap(([key, values]) => [values].flat().map((value) => [key, value]))
       .filter(([, value]) => value)
       .map(([key, value]) => (value === true ? `--${key}` : `--${key}=${value}`)),
     ...(present.some((operand) => operand.startsWith('-')) ? ['--'] : []),
