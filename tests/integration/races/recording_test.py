@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Checks vxs and its documentation against the recording `races`. See README.md."""
+"""Checks vxs and its documentation against the recordings `races` and `sample`. See README.md."""
 
 import lzma
 import os
@@ -121,6 +121,14 @@ class RecordingTest(HistoryTest):
             self.assertGreater(len(lines), 10)
             self.assertEqual([line for line in lines if len(line) > COLUMNS], [])
 
+    def test_vms_and_blame_fit_the_terminal_without_losing_text(self):
+        self.load("sample")
+        for command, text in (("vms", "failed to start"), ("blame vm01:device/vbd", " 51712/state = 4")):
+            screen = self.screen(*command.split())
+            self.assertIn(text, screen)
+            self.assertNotIn("…", screen)
+            self.assertLessEqual(max(map(len, screen.splitlines())), COLUMNS)
+
     def test_every_transaction_of_xl_has_a_name(self):
         self.assertNotRegex(self.git("log", "--all", "--author=^xl <", "--format=%s"), r"\d nodes")
         verbs = set()
@@ -132,12 +140,12 @@ class RecordingTest(HistoryTest):
 
     def test_documents_show_real_output(self):
         def rerun(sample):
-            self.load("basic" if "vm02" in sample[1] else "races")
+            self.load("sample")
             return f"$ vxs {sample[1]}\n{self.screen(*shlex.split(sample[1]))}"
 
-        for path in (ROOT / "README.md", ROOT / "docs/how-to/debug-a-race.md"):
+        for path in (ROOT / "README.md", ROOT / "docs/how-to/debug-a-race.md", ROOT / "docs/how-to/debug-a-vm.md"):
             actual, count = SAMPLE.subn(rerun, path.read_text("utf-8"))
-            self.assertGreater(count, 1)
+            self.assertGreater(count, 0)
             if os.environ.get("VXS_UPDATE"):
                 path.write_text(actual, "utf-8")
             self.assertEqual(path.read_text("utf-8"), actual, "if the new output is correct, set VXS_UPDATE=1")
