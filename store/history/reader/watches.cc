@@ -1,6 +1,7 @@
 #include "store/history/reader/watches.hh"
 
 #include <algorithm>
+#include <filesystem>
 #include <map>
 #include <set>
 #include <string>
@@ -174,8 +175,12 @@ Result<bool> walk_watches(const Repository& repository, const ObjectId& newest,
 }
 
 bool has_untrusted_watches(const Repository& repository, Seq seq) {
-  if (repository.trusts_index()) return false;
-  const auto text = read_text(repository.path() + '/' + std::string(kPendingWatchesFile));
+  constexpr std::uintmax_t kMaxBytes = 1U << 20U;
+  const std::string path = repository.path() + '/' + std::string(kPendingWatchesFile);
+  std::error_code error;  // The size is then the maximum, as for a device or FIFO.
+  if (repository.trusts_index() || std::filesystem::file_size(path, error) > kMaxBytes)
+    return false;
+  const auto text = read_text(path);
   return text && last_watch_seq(verify_checksum(*text).contents) > seq;
 }
 
