@@ -86,7 +86,7 @@ TEST_F(DaemonTest, ShowsWritesAndConflicts) {
   EXPECT_THAT(conflicts.out, HasSubstr("[" + std::to_string(getpid()) + "]"));
 
   const VxsResult log = vxs({"log", "/tool/example"});
-  EXPECT_EQ(SampleTest::lines(log.out).size(), 2u) << log.out << log.err;
+  EXPECT_EQ(SampleTest::lines(log.out).size(), 3u) << log.out << log.err;  // with the conflict
   EXPECT_EQ(vxs({"read", "/tool/example"}).out, "b\n");
   const std::string create = SampleTest::seqs(log.out).back();
   EXPECT_EQ(vxs({"read", "--at", create, "/tool/example"}).out, "a\\x1b[31m\n");

@@ -110,11 +110,12 @@ TEST_F(VxsExpiryTest, ReportsExpiryOnlyIfItLimitsTheAnswer) {
                                    {"vms"},
                                    {"log", "--failed"},
                                    {"show", "11"},
+                                   {"log", "/old"},
                                    {"diff", "@1700000001"}}) {
     EXPECT_THAT(vxs(query), AllOf(StartsWith("0 "), HasSubstr("older history is missing")))
         << query[0];
   }
-  for (const auto& query : Queries{{"log", "/old"},
+  for (const auto& query : Queries{{"log", "/old", "--op", "create"},
                                    {"log", "--vm", "db"},
                                    {"show", "2"},
                                    {"show", "3"},

@@ -52,7 +52,7 @@ TEST_F(LogTest, PatchShowsPermissionOnlyChange) {
 }
 
 TEST_F(LogTest, FiltersByDomainTimeSeqAndCount) {
-  EXPECT_THAT(seqs(vxs({"log", "--by", "5"}).out), ElementsAre("9", "5"));
+  EXPECT_THAT(seqs(vxs({"log", "--by", "5"}).out), ElementsAre("10", "9", "5"));
   EXPECT_THAT(seqs(vxs({"log", "--since", "8"}).out), ElementsAre("11", "9"));
   EXPECT_THAT(seqs(vxs({"log", "--since", "2023-11-14T22:14:50"}).out), ElementsAre("11", "9"));
   EXPECT_THAT(seqs(vxs({"log", "--since", history_.concurrent.hex().substr(0, 12)}).out),
@@ -138,7 +138,7 @@ TEST_F(LogTest, AcceptsGitRangesAndCounts) {
   EXPECT_THAT(seqs(vxs({"log", "3..5"}).out), ElementsAre("5", "4"));
   EXPECT_THAT(seqs(vxs({"log", "#8.."}).out), ElementsAre("11", "9"));
   EXPECT_THAT(seqs(vxs({"log", "..3"}).out), ElementsAre("3", "1"));
-  EXPECT_THAT(seqs(vxs({"log", "HEAD~2..HEAD", "/tool"}).out), ElementsAre("11"));
+  EXPECT_THAT(seqs(vxs({"log", "HEAD~2..HEAD", "/tool"}).out), ElementsAre("11", "10"));
   EXPECT_THAT(seqs(vxs({"log", "HEAD^", "-2"}).out), ElementsAre("9", "8"));
   EXPECT_EQ(vxs({"log", "3..5", "--since", "1"}).exit_code, 2);
   EXPECT_EQ(vxs({"log", "HAED~1"}).exit_code, 2);

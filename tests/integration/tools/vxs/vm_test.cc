@@ -281,7 +281,7 @@ TEST_F(VxsVmTest, TerminalLogIsCompactAndFoldsLongLines) {
   EXPECT_EQ(terminal({"--since", "7"}),
             "2023-11-14\r\n"
             "22:13:22.750 #11 web1 (dom2)  vif0 frontend 4 Connected\r\n"
-            "22:13:22.500 #10 vif-bridge   web1 (dom2) add vif0\r\n"
+            "22:13:22.500 #10 vif-bridge   web1 (dom2) vif0 frontend bridge xenbr7\r\n"
             "22:13:22.250 #9  web1 (dom2)  create web1:data/x new\r\n"
             "22:13:22.000 #8  db (dom1)    create db:data/x other\r\n");
   EXPECT_THAT(terminal({"-n", "1", "--commits"}),
@@ -297,7 +297,7 @@ TEST_F(VxsVmTest, LogAcceptsVmOperand) {
   EXPECT_THAT(seqs({"web1/1"}), ElementsAre(5, 4, 3, 2));
   EXPECT_THAT(seqs({"web1@5^"}), ElementsAre(5, 4, 3, 2));
   EXPECT_THAT(seqs({"web1", "9..", "-1"}), ElementsAre(11));
-  EXPECT_EQ(vxs({"log", "web1", "db"}).exit_code, 2);
+  EXPECT_THAT(seqs({"web1", "db", "7.."}), ElementsAre(11, 10, 9, 8));
 }
 
 TEST_F(VxsVmTest, LogFindsNodesThatWereRemovedWithAnAncestor) {
