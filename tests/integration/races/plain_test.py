@@ -2,11 +2,8 @@
 
 import datetime
 import json
-import os
-import signal
 import subprocess
 import sys
-import time
 import unittest
 
 from history import ENVIRONMENT, seqs
@@ -82,24 +79,12 @@ class PlainTest(LiveHistoryTest):
         for value in range(100):  # Spans several parts of the index.
             first(f"write /count {value}")
             second("perms /count n0", f"write /count {value}")
-        self.vxs("log", "-1")
-        writer = int(subprocess.check_output(["pgrep", "-x", "-P", str(self.supervisor.pid), "vxs-history"]))
-        os.kill(writer, signal.SIGSTOP)
-        try:
-            for value in range(600):
-                first(f"write /count {value}")
-                second(f"write /count {value}")
-            # Delay: a history that lags by 0.5 s squashes records.
-            time.sleep(0.6)
-        finally:
-            os.kill(writer, signal.SIGCONT)
         self.stop()
         log = self.log("/count", "--op", "write") + self.log("/count", "--op", "create")
         # The recorded times decide, so a slow machine cannot fail the test.
         expected = {later["seq"]: [("suspicion", earlier["seq"])] for later, earlier in zip(log, log[1:])
                     if seconds_between(earlier, later) <= 0.1}
         self.assertTrue(expected)
-        print("squashed records:", sum(bool(entry["squashed"]) for entry in log))
         for options in ([], ["--trust-index"]):
             self.assertEqual({entry["seq"]: races(entry) for entry in self.log("--races", "1..", *options)}, expected)
             [row] = self.vxs("top", "conflicts", *options)

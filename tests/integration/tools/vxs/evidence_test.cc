@@ -93,7 +93,7 @@ TEST_F(LiveEvidence, DeniedWriteIsInLogAndSurvivesRestart) {
   const auto recorded = [&] {
     int count = 0;
     for (const auto& entry : SampleTest::parse_json_lines(vxs({"--json", "log", "--op=refused"}))) {
-      count += entry["refusal"]["count"].get<int>();
+      if (entry.contains("refusal")) count += entry["refusal"]["count"].get<int>();
     }
     return count;
   };
@@ -105,6 +105,26 @@ TEST_F(LiveEvidence, DeniedWriteIsInLogAndSurvivesRestart) {
       vxs({"log", "--vm", "win"}),
       HasSubstr("win (dom1): WRITE win:control/shutdown refused: permission denied (EACCES)\n"));
   (void)vxs({"fsck"});
+}
+
+TEST_F(LiveEvidence, LogNotesDenialJustBeforeGrant) {
+  support::FakeGuest& guest = start_guest(1, "app");
+  support::write_or_throw(dom0_, "/tool/port", "7");
+  ASSERT_EQ(support::write(guest, "/tool/port", ""), "EACCES");
+  const auto perms = support::zstrings({"/tool/port", "n0", "b1"});
+  ASSERT_EQ(dom0_.call(support::kSetPerms, perms).error(), "");
+  EXPECT_THAT(vxs({"log", "--races"}), HasSubstr("granted the permission"));
+}
+
+TEST_F(LiveEvidence, TopAndLogAgreeOnSuspicionsInSquashedCommits) {
+  support::FakeGuest& guest = start_guest(1, "app");
+  for (int i = 1; i <= 700; ++i) {
+    (void)support::write(guest, "data/x", std::to_string(i));
+    if (i % 50 == 0) support::write_or_throw(dom0_, "/local/domain/1/data/x", "host");
+  }
+  const auto entries = SampleTest::parse_json_lines(vxs({"--json", "log", "--races"}));
+  EXPECT_LE(entries.size(), 27U) << "the number of changes of writer";
+  EXPECT_EQ(first_object({"top", "conflicts"})["suspicion_count"], entries.size());
 }
 
 TEST_F(LiveEvidence, QuotaShowsWhichSubtreeFillsDriverDomain) {
