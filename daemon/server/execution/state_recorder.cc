@@ -2,6 +2,8 @@
 
 #include <variant>
 
+#include "store/state/refusal_limiter.hh"
+
 namespace vxs::daemon {
 
 using protocol::ErrorCode;
@@ -66,7 +68,9 @@ Result<void, ErrorCode> StateRecorder::record_refusal(const store::RequestRefuse
   VXS_TRY(write_deferred_records());
   const store::StateRecord record{
       .seq = log_.next_seq(), .time_us = clock_.wall_us(), .change = refusal, .watcher = client};
-  return committer_.append(record, delivery_.requesting_guest());
+  // Charging an omission could throttle a guest that only reads while the journal is full.
+  const bool is_free = refusal.request == store::kOmittedRequest;
+  return committer_.append(record, is_free ? nullptr : delivery_.requesting_guest());
 }
 
 void StateRecorder::force_record(const store::StateChange& change, Completes completes) {

@@ -28,7 +28,7 @@ class Recording : public ::testing::Environment {
       if (i < failing.size()) run_start(failing[i]);
     }
     // A query makes the daemon count the omitted refusals of perms1, which must not come last.
-    host_->wait_for_history();
+    (void)host_->vxs({"log", "-n", "1"});
     simulate_events(*host_, vms_);
     host_->advance_clock(600);
     host_->wait_for_history();
