@@ -261,7 +261,8 @@ const Legend = ({ visible }) => html`
       .map(
         (kind) => html`
         <span>
-          <i class=${`mark is-${kind}`}>${kinds[kind][0]}</i>${kinds[kind][1].toLowerCase()}
+          <i class=${`mark symbol is-${kind}`}>${kinds[kind][0]}</i>
+            ${kinds[kind][1].toLowerCase()}
         </span>
       `,
       )}

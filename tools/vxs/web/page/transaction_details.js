@@ -14,6 +14,7 @@ import {
 import { routeUrl, urlWith } from './route.js';
 import { formatMicroseconds, formatTime, parseTime } from './time.js';
 import {
+  capitalise,
   classes,
   Command,
   Expired,
@@ -76,7 +77,7 @@ export const Races = ({ row }) =>
     (race) => html`
       <section class=${`outcome ${raceClass(race)}`}>
         <h3>${race.kind === 'suspicion' ? kinds.suspicion.join(' ') : 'Note'}</h3>
-        <p>${race.message}</p>
+        <p>${capitalise(race.message)}.</p>
         <p>
           See <${ChangeLink} change=${race} />, or the log of${' '}
           <${NodeLogLink} path=${race.path} seq=${row.seq} />
@@ -92,8 +93,10 @@ export const WatchFacts = ({ row }) => html`
     ${row.paths.map((path) => html`<div><${NodeLogLink} path=${path} seq=${row.seq} /></div>`)}
   </dd>
   <dt>Connection</dt>
+  <dd>${row.connection}</dd>
+  <dt>Other watches</dt>
   <dd>
-    <${RegisteredWatches} key=${row.seq} at=${row.seq} by=${row.client}>${row.connection}<//>
+    <${RegisteredWatches} key=${row.seq} at=${row.seq} by=${row.client}>Of this client<//>
   </dd>
 `;
 

@@ -4,11 +4,11 @@ import { OutcomeTag } from './changes.js';
 import { isExternalRepository, usePeriodicRefresh, useQuery } from './client.js';
 import { filterOf, Filters } from './filters.js';
 import { html, useEffect, useLayoutEffect, useRef, useState } from './preact.js';
-import { chainOf, collisionsOf, isAttempt, kindOf } from './races.js';
+import { chainOf, collisionsOf, isAttempt, isWatch, kindOf } from './races.js';
 import { navigate, urlWith } from './route.js';
 import { formatDateTime, formatMicroseconds, formatTime, parseTime } from './time.js';
 import { TransactionChart } from './transaction_chart.js';
-import { classes, Expired, formatCount, Placeholder, useMessage } from './widgets.js';
+import { capitalise, classes, Expired, formatCount, Placeholder, useMessage } from './widgets.js';
 
 const pageSize = 400;
 
@@ -91,11 +91,13 @@ function Race({ attempts, route }) {
   const time = parseTime(row.time);
   const isOpen = attempts.some(({ seq }) => String(seq) === route.fields.change);
   const subject = collisionsOf(row)[0]?.path ?? row.description;
+  // The lanes show watches only with a filter.
+  const path = route.fields.path ?? (isWatch(row) ? '/' : '');
   const element = useRef();
   useEffect(() => void (isOpen && element.current.scrollIntoView({ block: 'nearest' })), [isOpen]);
   return html`
     <a data-row ref=${element} class=${classes('change race', isOpen && 'open')}
-      href=${urlWith({ change: row.seq })}>
+      href=${urlWith({ change: row.seq, path })}>
       <span class="seq">#${row.seq}</span>
       <time title=${formatDateTime(time)}>${formatTime(time)}</time>
       <span class="author">${row.client}</span>
@@ -113,7 +115,7 @@ function QueryState({ query: { error, note, isComplete } }) {
     (message || !isComplete) &&
     html`
       <${Placeholder} error=${error} isComplete=${isComplete}
-        emptyText=${message.replace(/^./, (c) => c.toUpperCase())} />
+        emptyText=${capitalise(message)} />
     `
   );
 }

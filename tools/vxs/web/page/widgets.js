@@ -17,6 +17,7 @@ export function useMessage({ error, note }) {
 
 export const formatCount = (count, noun) =>
   `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
+export const capitalise = (text) => text.replace(/^./, (c) => c.toUpperCase());
 /// Sorts numbers within paths by value.
 export const collator = new Intl.Collator('en', { numeric: true });
 /// Joins the class names that are not false, null or undefined.
