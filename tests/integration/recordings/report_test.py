@@ -8,8 +8,8 @@ from long_run import quick_or_full
 from why_test import RECORDINGS, revision
 
 STRIDE = quick_or_full(6, 1)
-FINDING = ("kind", "device", "phase", "component", "seq")
-ENTRY = ("schema", "seq", "op", "outcome", "domid", "base_seq")
+FINDING = ("kind", "device", "verdict", "start_time")
+ENTRY = ("schema", "seq", "op", "domid", "transaction", "has_succeeded")
 
 
 class ReportTest(unittest.TestCase):
@@ -31,13 +31,14 @@ class ReportTest(unittest.TestCase):
 
     def diagnoses(self, repository, *arguments):
         status, objects = self.query(repository, "why", *arguments)
-        return status, [(each["domid"], each["verdict"], each["phase"],
+        return status, [(each["domid"], each["verdict"], each["phase"], each["waiting_for"],
                          [[finding[key] for key in FINDING] for finding in each["findings"]])
                         for each in objects if each["schema"] == "diagnosis/v1"]
 
     def entries(self, repository, *arguments):
-        return [[*map(entry.get, ENTRY), (entry.get("conflict") or {}).get("seq"),
-                 [other["seq"] for other in (entry.get("overwrites") or []) + entry.get("races", [])]]
+        return [[*map(entry.get, ENTRY), (entry.get("conflicts_with") or {}).get("seq"),
+                 [other["seq"] for other in ((entry.get("details") or {}).get("overwrites") or [])],
+                 [(race["kind"], race["seq"]) for race in entry.get("races", [])]]
                 for entry in self.query(repository, "log", *arguments)[1] if "seq" in entry]
 
     def test_each_mark_has_the_same_diagnosis_in_the_report_of_its_vm(self):

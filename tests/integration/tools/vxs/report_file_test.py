@@ -120,7 +120,7 @@ class SenderTest(Fixture):
         host.sync()
         host.vxs("pin", "add", "PLANTED")
         hashes = set(host.git("rev-list", "--all").split())
-        hashes |= {line[:40] for line in host.git("ls-tree", "-rt", "--format=%(objectname) %(path)", "main").splitlines()
+        hashes |= {line.split()[2] for line in host.git("ls-tree", "-rt", "main").splitlines()
                    if line.endswith(("PLANTED", "params"))} - {object_id(b"blob", b"\n").hex()}
         secrets = ["PLANTED", "987654321", "fe:dc:ba", vm_uuid[:13], str(host.dir),
                    (host.dir / "boot-id").read_text().strip(), hashlib.sha256(long_name.encode()).hexdigest()]
