@@ -8,8 +8,10 @@ vxs_library(vxs_ingest
     ingest/input.cc
     ingest/log_event.cc
     ingest/log_time.cc
+    ingest/logged_steps.cc
     ingest/replay.cc
     ingest/trace_log.cc
+    ingest/watch_table.cc
   LINK vxs_history vxs_transactions)
 
 vxs_library(vxs_report_archive
@@ -51,6 +53,7 @@ vxs_library(vxs_tool
     commits/matching_watches.cc
     commits/race_format.cc
     commits/refusal_format.cc
+    commits/refusal_summary.cc
     commits/transaction.cc
     commits/watch_entry.cc
     commits/watch_matcher.cc
