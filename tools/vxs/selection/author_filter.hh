@@ -31,7 +31,7 @@ class AuthorName {
   [[nodiscard]] static Result<AuthorName> resolve(const reader::Repository& repository,
                                                   std::string_view text);
 
-  [[nodiscard]] const std::string& text() const noexcept { return text_; }
+  [[nodiscard]] const std::string& argument() const noexcept { return text_; }
   [[nodiscard]] bool is_vm() const noexcept { return vm_.has_value(); }
 
   /// `client` is the printed name, such as "xl[656]", "web1 (dom7)" or "dom0 kernel", of a client

@@ -169,10 +169,10 @@ class Selection::Matcher {
     }
     for (const AuthorName& name : author_.names()) {
       if (!is_empty || is_recorded(name)) continue;
-      texts.push_back(fmt::format("no change by a client named '{}' is recorded ({})", name.text(),
-                                  name.text().find(',') == std::string::npos
-                                      ? "'top commands' lists the names"
-                                      : "repeat --by to select several"));
+      texts.push_back(fmt::format(
+          "no change by a client named '{}' is recorded ({})", name.argument(),
+          name.argument().find(',') == std::string::npos ? "'top commands' lists the names"
+                                                         : "repeat --by to select several"));
     }
     return texts;
   }
