@@ -29,9 +29,9 @@ class IngestTest(unittest.TestCase):
         self.assertEqual(len(refused), count(r"( error +|ERROR \()E(?!NOENT|AGAIN)"))
         self.assertEqual([each for each in vxs("-R", repository, "top", "conflicts") if "path" in each], [])
         watches = vxs("-R", repository, "watches", "--all")
-        self.assertEqual(len(watches), count(r" [AD]\d+ +watch | WATCH \(OK"))
+        self.assertEqual(len(watches), count(r" [AD]\d+ +watch |IN .* WATCH "))
         self.assertEqual(sum(each["end_reason"] == "removed" for each in watches),
-                         count(r" [AD]\d+ +unwatch | UNWATCH \(OK"))
+                         count(r" [AD]\d+ +unwatch |IN .* UNWATCH "))
 
     def test_counts_agree(self):
         logs = sorted(RECORDINGS.glob("*/*.log.xz"))
