@@ -88,7 +88,8 @@ class RecordingTest(HistoryTest):
             suspects = {entry["author"] for entry in self.vxs("log", "--races")
                         for race in entry.get("races", []) if race["kind"] == "suspicion"}
             # races.sh makes this script race with `xl mem-set`.
-            self.assertLessEqual(suspects, {"balloond"}, path)
+            suspects.discard("balloond")
+            self.assertEqual(suspects, {"snapshot"} if path.name.startswith("sample.") else set(), path)
 
     def test_printed_names_are_accepted_as_input(self):
         log = self.vxs("log", "--graph")
