@@ -87,8 +87,6 @@ class RecordingTest(HistoryTest):
                                input=lzma.decompress(path.read_bytes()), capture_output=True, check=True)
             suspects = {entry["author"] for entry in self.vxs("log", "--races")
                         for race in entry.get("races", []) if race["kind"] == "suspicion"}
-            # races.sh makes this script race with `xl mem-set`.
-            suspects.discard("balloond")
             self.assertEqual(suspects, {"snapshot"} if path.name.startswith("sample.") else set(), path)
 
     def test_printed_names_are_accepted_as_input(self):

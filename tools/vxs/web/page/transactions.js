@@ -1,14 +1,14 @@
 // The Transactions view: a chart of the changes around the selected one, and a list of the failed
-// attempts and races in the whole time range.
+// attempts, races and open transactions.
 import { OutcomeTag } from './changes.js';
-import { isExternalRepository, isReport, usePeriodicRefresh, useQuery } from './client.js';
+import { isExternalRepository, usePeriodicRefresh, useQuery } from './client.js';
 import { filterOf, Filters } from './filters.js';
 import { html, useEffect, useLayoutEffect, useRef, useState } from './preact.js';
-import { chainOf, collisionsOf, isAttempt, kindOf } from './races.js';
+import { chainOf, collisionsOf, isAttempt, isWatch, kindOf } from './races.js';
 import { navigate, urlWith } from './route.js';
 import { formatDateTime, formatMicroseconds, formatTime, parseTime } from './time.js';
 import { TransactionChart } from './transaction_chart.js';
-import { classes, Expired, formatCount, Placeholder, useMessage } from './widgets.js';
+import { capitalise, classes, Expired, formatCount, Placeholder, useMessage } from './widgets.js';
 
 const pageSize = 400;
 
@@ -82,7 +82,7 @@ function Fate({ last: { has_succeeded: succeeded } }) {
   if (succeeded) return html`<b class="outcome-tag is-committed">✓ retry succeeded</b>${' '}`;
   return (
     succeeded === false &&
-    html`<b class="outcome-tag gave-up" title="No successful retry was recorded">never succeeded</b>${' '}`
+    html`<b class="outcome-tag gave-up" title="As far as recorded">never succeeded</b>${' '}`
   );
 }
 
@@ -91,11 +91,13 @@ function Race({ attempts, route }) {
   const time = parseTime(row.time);
   const isOpen = attempts.some(({ seq }) => String(seq) === route.fields.change);
   const subject = collisionsOf(row)[0]?.path ?? row.description;
+  // The lanes show watches only with a filter.
+  const path = route.fields.path ?? (isWatch(row) ? '/' : '');
   const element = useRef();
   useEffect(() => void (isOpen && element.current.scrollIntoView({ block: 'nearest' })), [isOpen]);
   return html`
     <a data-row ref=${element} class=${classes('change race', isOpen && 'open')}
-      href=${urlWith({ change: row.seq })}>
+      href=${urlWith({ change: row.seq, path })}>
       <span class="seq">#${row.seq}</span>
       <time title=${formatDateTime(time)}>${formatTime(time)}</time>
       <span class="author">${row.client}</span>
@@ -113,31 +115,19 @@ function QueryState({ query: { error, note, isComplete } }) {
     (message || !isComplete) &&
     html`
       <${Placeholder} error=${error} isComplete=${isComplete}
-        emptyText=${message.replace(/^./, (c) => c.toUpperCase())} />
+        emptyText=${capitalise(message)} />
     `
   );
 }
 
-/// Suspicions and notes are not indexed, so only about this many records are searched at first.
-const recentRecords = 4000;
-
 function Races({ filter, route }) {
   const [limit, setLimit] = useState(200);
-  const [searchesAll, setSearchesAll] = useState(isReport() || Boolean(filter.since));
-  const newest = useQuery(
-    searchesAll ? null : 'log',
-    { ...filter, limit: 1 },
-    { isBackground: true },
-  );
-  const start = 1000 * Math.round(((newest.rows[0]?.seq ?? 0) - recentRecords) / 1000);
+  // Without a start, vxs searches only the recent part of a long history for suspicions and notes.
+  const [since, setSince] = useState(filter.since);
   const queries = [
     useQuery('log', { ...filter, failed: 1, limit }),
     useQuery('log', { ...filter, overwrites: 1, limit }),
-    useQuery(
-      searchesAll || newest.isComplete ? 'log' : null,
-      { ...filter, races: 1, since: start > 0 ? start : filter.since, limit },
-      { isBackground: true, keepsRows: true },
-    ),
+    useQuery('log', { ...filter, races: 1, since, limit }, { isBackground: true, keepsRows: true }),
   ];
   // An overwrite is in two of the results, and its copies form one group.
   const groups = groupAttempts(queries.flatMap((query) => query.rows));
@@ -145,15 +135,6 @@ function Races({ filter, route }) {
   return html`
     <section class="races">
       <h2>Failed attempts and races <small>${groups.length}${hasMore && '+'}</small></h2>
-      ${
-        start > 0 &&
-        html`
-          <p class="placeholder">
-            Races outside transactions are listed only after #${start}.${' '}
-            <button onClick=${() => setSearchesAll(true)}>Search the whole history</button>
-          </p>
-        `
-      }
       ${groups.map(
         (attempts) => html`<${Race} key=${attempts[0].seq} attempts=${attempts} route=${route} />`,
       )}
@@ -163,6 +144,11 @@ function Races({ filter, route }) {
       }
       ${queries.map((query) => html`<${QueryState} query=${query} />`)}
       <${Expired} ranges=${queries.flatMap((query) => query.expired)} />
+      ${
+        !since &&
+        !isExternalRepository() &&
+        html`<button class="more" onClick=${() => setSince('0')}>Search the whole history</button>`
+      }
     </section>
   `;
 }
@@ -172,11 +158,11 @@ const maxOpenTransactions = 50;
 /// The daemon's open transactions, oldest first. The history has them only once they have ended,
 /// and the daemon can select them only by client.
 function OpenTransactions({ by }) {
-  const { rows, error } = useQuery(
-    'top',
-    { grouping: 'transactions', by, limit: maxOpenTransactions },
-    { isBackground: true },
-  );
+  const { rows, error } = useQuery('top', {
+    grouping: 'transactions',
+    by,
+    limit: maxOpenTransactions,
+  });
   usePeriodicRefresh(true);
   if (error) return html`<p class="note">Open transactions are unknown: ${error.message}</p>`;
   if (rows.length === 0) return null;
