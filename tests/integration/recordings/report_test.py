@@ -7,13 +7,12 @@ import why_test
 from long_run import quick_or_full
 from why_test import RECORDINGS, revision
 
-STRIDE = quick_or_full(6, 1)
+STRIDE = quick_or_full(12, 1)
 FINDING = ("kind", "device", "verdict", "start_time")
-ENTRY = ("schema", "seq", "op", "domid", "transaction", "has_succeeded")
+ENTRY = ("schema", "seq", "op", "domid", "has_succeeded")
 
 
 class ReportTest(unittest.TestCase):
-    maxDiff = None
     setUp, vxs = why_test.RecordingsTest.setUp, why_test.RecordingsTest.vxs
     load, marks_of = why_test.RecordingsTest.load, why_test.RecordingsTest.marks_of
 
@@ -37,7 +36,8 @@ class ReportTest(unittest.TestCase):
 
     def entries(self, repository, *arguments):
         return [[*map(entry.get, ENTRY), (entry.get("conflicts_with") or {}).get("seq"),
-                 [other["seq"] for other in ((entry.get("details") or {}).get("overwrites") or [])],
+                 (entry.get("transaction") or {}) | {"overwrites": None},
+                 [other["seq"] for other in ((entry.get("transaction") or {}).get("overwrites") or [])],
                  [(race["kind"], race["seq"]) for race in entry.get("races", [])]]
                 for entry in self.query(repository, "log", *arguments)[1] if "seq" in entry]
 

@@ -46,7 +46,11 @@ class HistoryFilter {
   static constexpr std::int64_t kMicroseconds = 1'000'000;
 
   Result<std::string> describe_coverage() const {
-    const auto first = VXS_TRY(reader::read_commit(repository_, scope_.main.commits.front()));
+    auto first = VXS_TRY(reader::read_commit(repository_, scope_.main.commits.front()));
+    if (scope_.failed.is_cut) {  // `main` may start earlier, with the base of a transaction.
+      auto failed = VXS_TRY(reader::read_commit(repository_, scope_.failed.commits.front()));
+      if (failed.message.newest_seq() > first.message.newest_seq()) first = std::move(failed);
+    }
     std::string text = scope_.domains.empty()
                            ? "all nodes"
                            : fmt::format("only dom{} and the changes that collided with {}",
@@ -66,6 +70,10 @@ class HistoryFilter {
     for (const store::ObjectId& id : chain.commits) {
       reader::HistoryCommit commit = VXS_TRY(reader::read_commit(repository_, id));
       if (head.is_null() && chain.is_cut) reduce_to_state(commit, reader::kBoundaryReason);
+      if (chain.unrelated.contains(id)) {
+        reduce_to_state(commit, "");
+        commit.message.marker = "record watches";
+      }
       has_boundary_ |= commit.is_boundary();
       std::vector<store::ObjectId> parents;
       if (!head.is_null()) parents.push_back(head);

@@ -62,6 +62,8 @@ class ScopeSelector {
   Result<void> select_nodes(const Instance& instance) {
     const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
     Seq first = instance.first_seq;
+    const auto creation = VXS_TRY(reader::read_commit(repository_, instance.commits.front().id));
+    if (const auto& retry = creation.message.details.retry) first = std::min(first, retry->first);
     add_instance(instance);
     std::vector<diagnosis::EarlierRun> runs = vm.short_runs;
     if (vm.previous_run) runs.push_back(*vm.previous_run);
@@ -159,8 +161,10 @@ class ScopeSelector {
       const auto record =
           VXS_TRY(reader::read_commit(repository_, is_link ? commit.second_parent : commit.id));
       const bool is_needed = is_main && (VXS_TRY(ends_watch_log(commit)) || commit.id == head);
-      if (!chain.is_cut && !is_needed && !VXS_TRY(is_relevant(record))) return {};
-      chain.commits.push_back(commit.id);
+      const bool is_related = chain.is_cut || VXS_TRY(is_relevant(record));
+      if (is_related || is_needed) chain.commits.push_back(commit.id);
+      if (!is_related && is_needed) chain.unrelated.insert(commit.id);
+      if (!is_related) return {};
       const store::CommitMessage& message = record.message;
       if (is_before || commit.second_parent.is_null()) return {};
       oldest_base_ =

@@ -20,6 +20,7 @@ inline constexpr std::size_t kDefaultReportCommits = 10'000;
 /// Some commits of one branch.
 struct ReportChain {
   std::vector<store::ObjectId> commits{};  ///< Oldest first.
+  std::set<store::ObjectId> unrelated{};   ///< The commits that only provide the watch log.
   bool is_cut = false;                     ///< The first commit only provides the initial state.
 };
 
