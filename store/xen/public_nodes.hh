@@ -69,7 +69,7 @@ inline constexpr auto kPublicNodes = std::to_array<PublicNodes>({
      "locking-mode mac max-ring-page-order mtu multi-queue-max-queues multi-queue-num-queues node "
      "output params physical-device physical-device-path physical-sector-size port ring-page-order "
      "ring-ref rx-ring-ref sector-size sectors shutdown-done sm-data specification tty tx-ring-ref "
-     "vdi vif vifname virtual-device xdp-headroom"},
+     "rate request-multicast-control tapdisk-pid vdi vif vifname virtual-device xdp-headroom"},
     {kPublicDomain, "error/device/CLASS/ID/error error/backend/CLASS/DOMID/ID/error",
      PublicForm::kMessage},
     // Domains.

@@ -159,7 +159,7 @@ class HistoryFilter {
         text += part;
       }
       text += VXS_TRY(tree.read_file(store::kWatchLogFile));
-    } else if (repository_.trusts_index()) {
+    } else {  // Even for a copy, because the recipient does not trust the report either.
       const std::string pending =
           read_text(fmt::format("{}/{}", repository_.path(), store::kPendingWatchesFile))
               .value_or("");
