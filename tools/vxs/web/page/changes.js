@@ -43,7 +43,7 @@ import {
   Placeholder,
   Value,
 } from './widgets.js';
-import { domainsPath, explainPermissions, isErrorValue, parseDevicePath } from './xen.js';
+import { domainPath, explainPermissions, isErrorValue, parseDevicePath } from './xen.js';
 
 /// Returns the revision that identifies a change for `vxs show`.
 export const revisionOf = (row) => String(row.seq ?? row.commit);
@@ -88,7 +88,7 @@ export function groupRepeats(rows, isVmLog) {
       row.paths.some(
         (path) =>
           parseDevicePath(path).key ||
-          (isVmLog && row.domid > 0 && !isWithin(path, `${domainsPath}/${row.domid}`)),
+          (isVmLog && row.domid > 0 && !isWithin(path, domainPath(row.domid))),
       );
     const key = isAlone ? null : JSON.stringify([dayOf(row), row.client, row.paths]);
     const roots = row.op === 'gap' ? ['/'] : row.paths;

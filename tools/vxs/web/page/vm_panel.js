@@ -9,7 +9,7 @@ import { formatDateTime, formatDuration, formatTime, parseTime, zoneName } from 
 import { instanceKey, VerdictIcon, vmLabel } from './vms.js';
 import { Waterfall } from './waterfall.js';
 import { Command, Panel, Placeholder } from './widgets.js';
-import { domainsPath } from './xen.js';
+import { domainPath } from './xen.js';
 
 /// The evidence of a finding, or the steps of a device.
 const Steps = ({ steps }) => html`
@@ -146,7 +146,7 @@ function RecentChanges({ instance, vm, route }) {
       <a href=${routeUrl('log', { vm, since: '', until: '' })}>All changes</a>
       <a
         href=${routeUrl('tree', {
-          path: `${domainsPath}/${instance.domid}`,
+          path: domainPath(instance.domid),
           at: instance.end_time && new Date(end - 1).toISOString(),
         })}
       >

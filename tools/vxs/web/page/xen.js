@@ -3,6 +3,7 @@
 import tables from './xen_tables.js'; // The server generates this module from store/xen.
 
 export const { domainsPath } = tables;
+export const domainPath = (domid) => `${domainsPath}/${domid}`;
 
 /// Returns a disk's name as defined in xen-vbd-interface(7), such as xvda for 51712, or null for a
 /// reserved number. store/xen/device.cc does the same for vxs.
