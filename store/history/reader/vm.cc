@@ -526,6 +526,18 @@ Result<std::vector<DomainInstance>> find_vms_by_uuid(const Repository& repositor
 }
 
 const std::string& VmLabels::name(const HistoryCommit& commit, DomId domid) {
+  if (domid == 0) return instances_[{}].name;
+  // The tree of a transaction or of a squashed record need not be the state at its number.
+  const bool is_plain =
+      commit.message.seq && !commit.message.transaction && !commit.enclosing_range;
+  // Reading the trees of each commit would take a third of the time of a log.
+  if (const auto later = instances_.upper_bound({domid, commit.seq()});
+      later != instances_.begin()) {
+    const auto& [key, known] = *std::prev(later);
+    if (key.first == domid &&
+        (known.seen_tree == commit.tree || (is_plain && commit.seq() < known.seen_seq)))
+      return known.name;
+  }
   ObjectId tree = commit.tree;
   auto created = creation_seq(TreeView(repository_, tree), domid);
   if (created && *created == 0 && !commit.parents.empty()) {
@@ -534,9 +546,14 @@ const std::string& VmLabels::name(const HistoryCommit& commit, DomId domid) {
       created = creation_seq(TreeView(repository_, tree), domid);
     }
   }
-  const auto [it, is_new] = names_.try_emplace({domid, created.value_or(0)});
-  if (is_new && domid != 0) it->second = vm_name_in(TreeView(repository_, tree), domid);
-  return it->second;
+  const auto [it, is_new] = instances_.try_emplace({domid, created.value_or(0)});
+  Instance& instance = it->second;
+  if (is_new) instance.name = vm_name_in(TreeView(repository_, tree), domid);
+  if (created.value_or(0) != 0) {
+    instance.seen_tree = tree;
+    if (is_plain) instance.seen_seq = std::max(instance.seen_seq, commit.seq());
+  }
+  return instance.name;
 }
 
 std::string VmLabels::label(const HistoryCommit& commit, DomId domid) {

@@ -107,7 +107,12 @@ class VmLabels {
   /// Returns "" if the name is unknown.
   [[nodiscard]] const std::string& name(const HistoryCommit& commit, DomId domid);
   const Repository& repository_;
-  std::map<InstanceKey, std::string> names_;
+  struct Instance {
+    std::string name;
+    Seq seen_seq = 0;      ///< The instance existed from its creation at least until this record.
+    ObjectId seen_tree{};  ///< The tree in which it was last found.
+  };
+  std::map<InstanceKey, Instance> instances_;
 };
 
 }  // namespace vxs::store::reader

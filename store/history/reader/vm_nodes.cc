@@ -71,6 +71,10 @@ Result<void> VmNodes::find_uuids(const Repository& repository, const ObjectId& h
            ((key.kind == CommitKey::Kind::kNodeCreated || key.kind == CommitKey::Kind::kSubtree) &&
             unknown_driver(key.text) != 0);
   });
+  filter.prune = [&](const CommitKey& key) {
+    const bool may_add_driver = key.is_node() && key.kind != CommitKey::Kind::kNodeWritten;
+    return may_add_driver ? std::nullopt : prune_outside(key, link);
+  };
   Seq next_change = ~Seq{0};
   bool next_is_removal = false;
   const auto add = [&](std::string_view value, Seq seq) {
