@@ -2,6 +2,7 @@
 
 import datetime
 import json
+import re
 import subprocess
 import sys
 import unittest
@@ -138,6 +139,28 @@ class PlainTest(LiveHistoryTest):
         self.assertEqual([entry["op"] for entry in self.log("/w/100")], ["unwatch", "create", "watch"])
         self.assertIn("were not searched", self.screen("log", "/w/1"))
         self.assertEqual(seqs(self.log("/w/1", "--op", "watch")), [watches[-2]["seq"]])
+
+    def test_a_bounded_search_for_races_can_be_continued(self):
+        for number in range(2100):
+            self.client.call("write", "/a", str(number))
+        self.stop()
+        note = self.screen("log", "--races", "--trust-index")
+        options = re.findall(r"'(--\w+)\s+(\d+)'", note)
+        self.assertEqual([name for name, _ in options], ["--until", "--since"], note)
+        for option in options:
+            self.assertNotIn("searched", self.screen("log", "--races", "--trust-index", *option))
+
+    def test_entries_name_the_vm_that_had_the_domid(self):
+        for name in ("first", "second"):
+            self.client.call("write", "/local/domain/5/name", name)
+            for _ in range(3):
+                self.client.call("write", "/local/domain/5/data", name)
+            self.client.call("rm", "/local/domain/5")
+        self.stop()
+        entries = self.vxs("log", "/local/domain/5/data", "--op", "write")
+        names = [re.search(r"(\w+):data", entry["description"])[1] for entry in entries]
+        self.assertEqual(names, ["second", "second", "first", "first"])
+        self.assertEqual(self.vxs("log", "/local/domain/5/data", "--op", "write", "--reverse"), entries[::-1])
 
     def test_a_copy_reports_the_watches_that_it_ignores(self):
         self.client.call("mkdir", "/a")

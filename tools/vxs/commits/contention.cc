@@ -75,7 +75,8 @@ class ContentionCounter {
       if (last > kSuspicionRecords) {
         range.after_seq = last - kSuspicionRecords;
         note = fmt::format(
-            "suspected races up to #{} were not counted; use --since, a VM or a path to include "
+            "suspected races up to #{} were not counted; use '--since 0', a VM or a path to "
+            "include "
             "them",
             range.after_seq);
       }

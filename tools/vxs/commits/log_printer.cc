@@ -45,9 +45,10 @@ class LogPrinter {
     auto count = VXS_TRY(walk(head, filter, style_.limit, watches.get(), !query_.only_watches));
     std::string races_note;
     if (unexamined_seq_ && (style_.limit == 0 || count < style_.limit)) {
-      races_note =
-          fmt::format("only overwrites were searched up to #{}; use --since to include other races",
-                      *unexamined_seq_);
+      races_note = fmt::format(
+          "only overwrites were searched up to #{0}; use '--until {0}' to continue, or '--since 0' "
+          "to search everything",
+          *unexamined_seq_);
       reader::LogFilter older = query_.filter;
       older.up_to_seq = std::exchange(unexamined_seq_, std::nullopt);
       older.only_overwrites = true;
@@ -142,7 +143,7 @@ class LogPrinter {
   void add_watch_notes(const reader::WatchChanges& watches, std::vector<std::string>& notes) {
     if (const Seq seq = watches.skipped_seq(); seq != 0) {
       notes.push_back(fmt::format(
-          "some watches up to #{0} were not searched; add '..{0}' or '--op watch'", seq));
+          "some watches up to #{0} were not searched; use '--until {0}' or '--op watch'", seq));
     }
     const reader::HistoryCommit& head = lookups_->head;
     if (const Seq seq = head.message.newest_seq();
