@@ -7,6 +7,7 @@
 
 #include "store/base/time_text.hh"
 #include "store/history/format/clock.hh"
+#include "store/history/format/report_marks.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/reader/revision.hh"
 #include "store/history/reader/timeline.hh"
@@ -62,7 +63,8 @@ std::vector<MissingPeriod> split_by_cause(const Repository& repository, const Mi
     if (start_us == 0) start_us = period.start_us;
     extend(period.cause, period.last, period.end_us);
   }
-  extend(LossCause::kUnknown, range.last_seq, range.end_us);
+  const bool is_in_report = stored && is_report(stored->message.boot_id);
+  extend(is_in_report ? LossCause::kReport : LossCause::kUnknown, range.last_seq, range.end_us);
   return periods;
 }
 

@@ -12,6 +12,8 @@
 #include "store/history/format/report_marks.hh"
 #include "store/history/format/watch_log.hh"
 #include "store/history/git/commit_object.hh"
+#include "store/history/reader/attempts.hh"
+#include "store/history/reader/refusals.hh"
 #include "tools/vxs/archive/report_pack.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/report/message_filter.hh"
@@ -59,9 +61,28 @@ class HistoryFilter {
     if (scope_.domains.empty() && store::is_vm_report(first.message.boot_id))
       text = "only some VMs";
     if (!first.source().has_times()) return text;
-    return fmt::format("{}, from #{} at {} to {}", text, first.message.newest_seq(),
-                       reader::format_utc_time(first.time_us),
-                       reader::format_utc_time(scope_.end_us));
+    const bool is_incomplete = VXS_TRY(has_omission_at(first.message.newest_seq()));
+    return fmt::format(
+        "{}, from #{} at {} to {}{}", text, first.message.newest_seq(),
+        reader::format_utc_time(first.time_us), reader::format_utc_time(scope_.end_us),
+        is_incomplete ? ", but may lack failed requests that the host did not record" : "");
+  }
+
+  /// The record of an omission also stands for later ones, so it may precede the report.
+  Result<bool> has_omission_at(Seq start) const {
+    const auto refusals = VXS_TRY(reader::find_omitted_refusals(
+        repository_, {.after_seq = start, .up_to_seq = start}, "",
+        [this](const reader::HistoryCommit& commit) {
+          return scope_.has_domain(commit.message.domid().value_or(0));
+        }));
+    reader::LogFilter filter;
+    filter.after_seq = start;
+    const auto attempts = VXS_TRY(reader::find_omitted_attempts(repository_, filter));
+    return refusals.has_value() ||
+           std::ranges::any_of(attempts, [&](const reader::OmittedAttempts& omitted) {
+             return omitted.domid && scope_.has_domain(*omitted.domid) &&
+                    omitted.first_seq <= start;
+           });
   }
 
   Result<store::ObjectId> add_chain(const ReportChain& chain) {
