@@ -116,9 +116,7 @@ class HistoryFilter {
       head = VXS_TRY(add_commit(commit, parents, base_tree));
       if (root_.is_null()) root_ = head;
       if (is_main) by_seq_[commit.message.newest_seq()] = head;
-      if (pack_.bytes() > kMaxReportPackBytes)
-        return rejected("cannot write the report: it is too large",
-                        "name a VM, or use a later --since");
+      if (pack_.bytes() > kMaxReportPackBytes) return report_too_large();
     }
     return head;
   }
@@ -228,6 +226,10 @@ class HistoryFilter {
 };
 
 }  // namespace
+
+tl::unexpected<Error> report_too_large() {
+  return rejected("cannot write the report: it is too large", "name a VM, or use a later --since");
+}
 
 Result<FilteredHistory> filter_history(const reader::Repository& repository,
                                        const ReportScope& scope, Anonymiser& anonymiser) {

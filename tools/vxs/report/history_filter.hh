@@ -16,6 +16,9 @@ struct FilteredHistory {
   std::string coverage{};  ///< Completes "this report covers ...".
 };
 
+/// The error for a history that exceeds the limits of its recipient.
+[[nodiscard]] tl::unexpected<Error> report_too_large();
+
 /// Errors: kIo, kDamaged, kRejected (the result is too large).
 [[nodiscard]] Result<FilteredHistory> filter_history(const store::reader::Repository& repository,
                                                      const ReportScope& scope,

@@ -152,6 +152,7 @@ class ScopeSelector {
           commit.seq > range_.after_seq) {
         scope_.is_limited = true;
         range_.after_seq = commit.seq;
+        if (is_main) oldest_base_ = commit.seq;  // The second pass finds the bases.
       }
       const bool is_before = commit.seq <= range_.after_seq ||
                              commit.time_us < range_.since_us.value_or(commit.time_us);

@@ -56,8 +56,11 @@ Result<TreeFilter::Entry> TreeFilter::filter_node(const std::string& path,
                                                   const reader::HistoryNode& node, Entries extra) {
   if (path.size() > kMaxFilteredPathBytes) return damaged("cannot read a tree: it is too deep");
   const reader::NodeMeta meta = VXS_TRY(view_.meta(node));
-  const std::string new_path = anonymiser_.path(path);
-  Entry entry{.name = new_path.substr(new_path.rfind('/') + 1), .created = meta.created};
+  Entry entry{.name = versions_[path].entry.name, .created = meta.created};
+  if (entry.name.empty()) {
+    const std::string new_path = anonymiser_.path(path);
+    entry.name = new_path.substr(new_path.rfind('/') + 1);
+  }
   bool is_missing = false;
   std::string value = VXS_TRY(view_.value(node, &is_missing));
   if (!is_missing || value != store::kOmitted) value = anonymiser_.value(path, value);
