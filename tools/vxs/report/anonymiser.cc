@@ -39,6 +39,19 @@ bool is_node_name_character(char c) {
   return std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '-' || c == '_' || c == '@';
 }
 
+/// Returns true if the mask in `text` has the position of a credential. A guest can write any
+/// other.
+bool has_masked_credential(std::string_view text) {
+  const std::size_t mask = text.find(store::kRedacted);
+  return mask != std::string_view::npos &&
+         protocol::mask_credentials(std::string(text).replace(mask, store::kRedacted.size(), "x"));
+}
+
+bool imitates_placeholder(std::string_view text) {
+  if (store::is_incomplete_value(text)) return !has_masked_credential(text);
+  return consume_prefix(text, "withheld-") && parse_integer<std::size_t>(text);
+}
+
 }  // namespace
 
 bool is_listed_word(std::string_view list, std::string_view word) noexcept {
@@ -151,7 +164,7 @@ std::string Anonymiser::value(std::string_view node_path, std::string_view origi
   const bool is_kept = (kept_.errors && row.form == xen::PublicForm::kMessage) ||
                        std::ranges::any_of(kept_.subtrees, contains_node);
   // A truncated credential may be unrecognisable.
-  if (is_kept && !is_prefix)
+  if (is_kept && !is_prefix && !imitates_placeholder(original))
     return extra(protocol::mask_credentials(original).value_or(std::string(original)));
   auto kept = public_value(row, original);
   return kept ? *std::move(kept) : withheld(original);
@@ -185,8 +198,7 @@ std::optional<std::string> Anonymiser::public_value(const xen::PublicNodes& row,
 
 std::string Anonymiser::withheld(std::string_view original) {
   // Two masked values may differ although their texts are equal.
-  if (original.find(store::kRedacted) != std::string_view::npos)
-    return std::string(store::kRedacted);
+  if (has_masked_credential(original)) return std::string(store::kRedacted);
   return placeholder("withheld", original);
 }
 

@@ -63,7 +63,8 @@ Result<TreeFilter::Entry> TreeFilter::filter_node(const std::string& path,
   }
   bool is_missing = false;
   std::string value = VXS_TRY(view_.value(node, &is_missing));
-  if (!is_missing || value != store::kOmitted) value = anonymiser_.value(path, value);
+  if (!is_missing || (value != store::kOmitted && value != store::kRedacted))
+    value = anonymiser_.value(path, value);
   if (store::is_incomplete_value(value)) {
     entry.mode = store::EntryMode::kEscaped;
     value = protocol::escaped(value);
