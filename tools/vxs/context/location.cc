@@ -4,8 +4,10 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <deque>
 #include <filesystem>
 #include <optional>
+#include <set>
 #include <string_view>
 #include <utility>
 
@@ -96,18 +98,28 @@ Result<config::Config> read_configuration(const CommonOptions& common, InvalidFi
 /// Fails if a copy has a file that could block a reader, libgit2 or Git, or supply endless data.
 Result<void> check_plain_files(const std::string& repository) {
   namespace fs = std::filesystem;
-  std::error_code error, ignored;  // The daemon may delete files, and readers report other errors.
-  if (!fs::exists(repository + "/objects", ignored)) return {};
-  for (fs::recursive_directory_iterator entry(repository,
-                                              fs::directory_options::skip_permission_denied, error);
-       !error && entry != fs::end(entry); entry.increment(error)) {
-    const bool is_plain = !entry->is_symlink(ignored) && !entry->is_other(ignored);
-    // find_daemon_socket() accepts any file, and hooks are never read.
-    if (is_plain || entry->path() == fs::path(repository) / "vxenstored/socket" ||
-        entry->path().parent_path() == fs::path(repository) / "hooks")
-      continue;
-    return io_error(fmt::format("cannot open the history repository {}: {} is not a regular file",
-                                repository, entry->path().string()));
+  std::error_code ignored;  // The daemon may delete files, and readers report other errors.
+  const fs::path root(repository);
+  if (!fs::exists(root / "objects", ignored)) return {};
+  std::set<fs::path> visited;  // Links can form a cycle.
+  for (std::deque<fs::path> pending{root}; !pending.empty(); pending.pop_front()) {
+    if (!visited.insert(fs::canonical(pending.front(), ignored)).second) continue;
+    std::error_code error;
+    for (fs::directory_iterator entry(pending.front(), error); !error && entry != fs::end(entry);
+         entry.increment(error)) {
+      const fs::path& path = entry->path();
+      // find_daemon_socket() accepts any file, and hooks are never read.
+      if (path == root / "vxenstored/socket" || path == root / "hooks") continue;
+      // The files of /proc and /sys appear to be regular. Opening a socket fails at once.
+      const bool is_virtual = entry->is_symlink(ignored) && fs::space(path, ignored).capacity == 0;
+      if (is_virtual || entry->is_fifo(ignored) || entry->is_character_file(ignored) ||
+          entry->is_block_file(ignored)) {
+        return io_error(
+            fmt::format("cannot open the history repository {}: {} is not a regular file",
+                        repository, path.string()));
+      }
+      if (entry->is_directory(ignored)) pending.push_back(path);
+    }
   }
   return {};
 }
