@@ -207,6 +207,35 @@ PLANTED: PLANTED
         for query in (["why"], ["why", "dom2"], ["log", "/local/domain/2"], ["ls", "/local/domain/2"]):
             self.assertIn("covers only dom1", self.vxs(*query, status=(1, 5)))
 
+    def test_cut_period_names_what_it_lacks(self):
+        self.host.boot()
+        guest = self.host.start_vm("web")
+        for refusals in (0, 50):
+            for _ in range(refusals):
+                guest.call(Type.READ, "/tool", check=False)
+            self.host.sync()
+            self.host.vxs("log")  # Records the count of the omitted refusals.
+            for value in "123":
+                self.host.write("/tool/a", value)
+            self.host.sync()
+            self.report("--since", "HEAD~1")
+            text = self.vxs("log", "--op", "refused", "/tool", status=(1,))
+            self.assertIn("(not in this report)", text)
+            self.assertEqual("may lack failed requests" in text, refusals > 0)
+            self.assertNotIn("this clone", self.vxs("log", "--failed", status=(1,)))
+
+    def test_placeholders_cannot_be_forged(self):
+        self.host.boot()
+        for number, value in enumerate(("<redacted>", "a<redacted>", "<omitted>", "withheld-999")):
+            self.host.write(f"/tool/{number}", value)
+        disk = "/local/domain/0/backend/vbd/1/51712/params"
+        self.host.write(disk, "rbd:a:key=secret")
+        self.host.sync()
+        for arguments in ([], ["--keep", "/tool"]):
+            self.report(*arguments)
+            self.assertNotRegex(self.vxs("ls", "/tool") + self.vxs("log", "/tool"), "<redacted>|<omitted>|withheld-999")
+            self.assertIn("<redacted>", self.vxs("log", disk))
+
     def test_aged_store_of_a_stopped_daemon(self):
         copy_aged_store(self.host.state)
         self.report("--until", "30d", "--keep", "/aged")
@@ -295,6 +324,21 @@ class RecipientTest(Fixture):
             os.mkfifo(copy / name)
             for query in (["log"], ["status"], ["status", "--history"], ["fsck"], ["git", "log"]):
                 self.assertIn("not a regular file", self.vxs(*query, source=copy, status=(3,)))
+
+    def test_links_are_judged_by_their_targets(self):
+        copy = self.dir / "link"
+        copy.symlink_to(self.unpack())
+        for name in ("objects", "config"):
+            (copy / name).symlink_to((copy / name).rename(self.dir / name))
+        for name, target in (("hooks", "/dev/null"), ("loop", "."), ("dangling", "absent")):
+            (copy / name).symlink_to(target)
+        self.vxs("log", source=copy)
+        os.mkfifo(self.dir / "fifo")
+        link = copy / "objects/pack/pack-x.idx"
+        for target in ("/dev/zero", "/proc/self/status", "/", self.dir / "fifo"):
+            link.symlink_to(target)
+            self.assertIn("not a regular file", self.vxs("log", source=copy, status=(3,)))
+            link.unlink()
 
     def test_forged_commits_neither_loop_nor_control_the_terminal(self):
         copy, forged = self.unpack(), "ab" * 20
