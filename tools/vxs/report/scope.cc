@@ -23,7 +23,7 @@ std::vector<std::string> contested_paths(const store::CommitMessage& message) {
   for (const auto& overwrite : message.details.overwrites) paths.emplace_back(overwrite.path);
   if (message.conflict) paths.emplace_back(message.conflict->path);
   if (const auto refusal = store::parse_refusal(message.domain_event);
-      refusal && (!refusal->path.empty() || refusal->is_omission()))
+      refusal && !refusal->path.empty())
     paths.push_back(refusal->path);
   return paths;
 }
