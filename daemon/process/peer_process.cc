@@ -8,8 +8,11 @@
 #include <algorithm>
 #include <array>
 #include <string_view>
+#include <system_error>
+#include <thread>
 #include <utility>
 
+#include "daemon/process/signals.hh"
 #include "protocol/escape.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/numbers.hh"
@@ -62,11 +65,9 @@ std::string_view interpreter_flags(std::string_view name) noexcept {
 
 /// Replaces the name of an interpreter by that of its script. Other arguments may be secret, so the
 /// name stays after any unknown option, such as -c.
-std::string name_after_script(pid_t pid, std::string name) {
+std::string name_after_script(std::string_view arguments, std::string name) {
   constexpr std::size_t kMaxNameBytes = 15;  // As for a script that the kernel starts.
   const std::string_view flags = interpreter_flags(name);
-  if (flags.empty()) return name;
-  const std::string arguments = read_proc_file(pid, "cmdline");
   std::string_view rest = arguments;
   consume_until(rest, '\0');
   std::string_view word = consume_until(rest, '\0');
@@ -87,19 +88,47 @@ bool is_command_wrapper(std::string_view name) noexcept {
 
 }  // namespace
 
-std::string read_command_name(pid_t pid) {
-  return name_after_script(pid, read_proc_file(pid, "comm"));
+std::string read_command_name(pid_t pid) { return read_proc_file(pid, "comm"); }
+
+std::string ScriptNames::read_arguments(pid_t pid) {
+  constexpr std::chrono::milliseconds kTimeout{250};
+  const auto is_ready = [this](std::chrono::milliseconds timeout) {
+    return arguments_.wait_for(timeout) == std::future_status::ready;
+  };
+  if (arguments_.valid() && !is_ready({})) return {};
+  std::packaged_task<std::string()> task([path = fmt::format("{}/{}/cmdline", proc_dir_, pid)] {
+    return read_start(Descriptor(::open(path.c_str(), O_RDONLY | O_CLOEXEC)));
+  });
+  auto result = task.get_future();
+  try {
+    const ScopedSignalBlock blocked;
+    std::thread(std::move(task)).detach();
+  } catch (const std::system_error&) {
+    return {};
+  }
+  arguments_ = std::move(result);
+  return is_ready(kTimeout) ? arguments_.get() : std::string();
+}
+
+std::string ScriptNames::resolve(pid_t pid, std::string command) {
+  constexpr std::chrono::milliseconds kLifetime{100};
+  if (interpreter_flags(command).empty()) return command;
+  Entry& entry = recent_.at(static_cast<std::size_t>(pid) % recent_.size());
+  const auto now = std::chrono::steady_clock::now();
+  if (entry.pid != pid || entry.command != command || now >= entry.expiry)
+    entry = {pid, command, name_after_script(read_arguments(pid), command), now + kLifetime};
+  return entry.script;
 }
 
 std::string CommandNameReader::read(pid_t pid) {
   if (pid == pid_) {
     // The file refers to a process, not to its pid, so this fails if the pid has been reused.
     if (std::string name = read_start(file_); !name.empty())
-      return name_after_script(pid, std::move(name));
+      return scripts_.resolve(pid, std::move(name));
   }
   pid_ = pid;
   file_ = open_proc_file(pid, "comm");
-  return name_after_script(pid, read_start(file_));
+  return scripts_.resolve(pid, read_start(file_));
 }
 
 /// /proc/PID/stat has the form "812 (name) S 790 …", where the name can contain any character.
@@ -110,11 +139,6 @@ pid_t read_parent_pid(pid_t pid) {
   if (name_end == std::string::npos || name_end + kPpidOffset > stat.size()) return 0;
   std::string_view fields = std::string_view(stat).substr(name_end + kPpidOffset);
   return consume_integer<pid_t>(fields).value_or(0);
-}
-
-std::string describe_parent(pid_t pid, uid_t uid) {
-  CommandNameReader parent_names;
-  return describe_parent(pid, uid, parent_names);
 }
 
 // The login and the unit cannot be cached per parent: the children of systemd or sshd differ in

@@ -3,19 +3,50 @@
 
 #include <sys/types.h>
 
+#include <array>
+#include <chrono>
+#include <future>
 #include <string>
+#include <utility>
 
 #include "store/base/descriptor.hh"
 
 namespace vxs::process {
 
-/// Returns /proc/PID/comm, which is at most 15 arbitrary bytes, or "" if it cannot be read. For an
-/// interpreter such as bash or python3, returns the start of its script's file name instead.
+/// Returns /proc/PID/comm, which is at most 15 arbitrary bytes, or "" if it cannot be read.
 [[nodiscard]] std::string read_command_name(pid_t pid);
 
-/// Like read_command_name(), but faster for repeated calls with one pid, such as that of a script
-/// that starts many clients. It keeps the last file open instead of caching the name, so the result
-/// is still correct after an exec or the reuse of a pid. Not thread-safe.
+/// Names interpreters, such as bash or python3, after their scripts. Not thread-safe.
+///
+/// Reading /proc/PID/cmdline takes the process's memory lock, which a page fault on a hung file
+/// system can hold indefinitely. It is therefore read on another thread. After a timeout,
+/// interpreters keep their own names until that thread has finished.
+class ScriptNames {
+ public:
+  ScriptNames() = default;
+  explicit ScriptNames(std::string proc_dir) : proc_dir_(std::move(proc_dir)) {}
+
+  /// Returns the start of the script's file name, or else `command`, the name of the process. Waits
+  /// for at most 250 ms, and reuses a result for 100 ms.
+  [[nodiscard]] std::string resolve(pid_t pid, std::string command);
+
+ private:
+  struct Entry {
+    pid_t pid = 0;
+    std::string command, script;
+    std::chrono::steady_clock::time_point expiry;
+  };
+
+  [[nodiscard]] std::string read_arguments(pid_t pid);
+
+  std::string proc_dir_ = "/proc";
+  std::array<Entry, 16> recent_;
+  std::future<std::string> arguments_;  ///< Valid only after a timeout.
+};
+
+/// Combines read_command_name() and ScriptNames. It is faster for repeated calls with one pid, such
+/// as that of a script that starts many clients. It keeps the last file open instead of caching the
+/// command, so it notices an exec or the reuse of a pid. Not thread-safe.
 class CommandNameReader {
  public:
   [[nodiscard]] std::string read(pid_t pid);
@@ -23,6 +54,7 @@ class CommandNameReader {
  private:
   pid_t pid_ = 0;
   Descriptor file_;
+  ScriptNames scripts_;
 };
 
 /// Returns the parent's pid, or 0 if the process has no parent or has exited.
@@ -37,8 +69,6 @@ class CommandNameReader {
 ///
 /// Fields that are not available in /proc are omitted. Returns "" if the process has exited or its
 /// pid has been reused by a user other than `uid`.
-[[nodiscard]] std::string describe_parent(pid_t pid, uid_t uid);
-/// As above, but reads the parent's name through `parent_names`.
 [[nodiscard]] std::string describe_parent(pid_t pid, uid_t uid, CommandNameReader& parent_names);
 
 }  // namespace vxs::process

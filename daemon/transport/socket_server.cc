@@ -274,7 +274,7 @@ void SocketServer::look_up_command(Client& client, const protocol::DecodeResult&
 void SocketServer::set_process(Client& client, std::int32_t pid) {
   // A connection without a command name is a ring, and in dom0 it would be shown as the kernel.
   const std::string name = pid != 0 ? process::read_command_name(pid) : std::string();
-  client.connection->set_process(pid, name.empty() ? "unknown" : name);
+  client.connection->set_process(pid, name.empty() ? "unknown" : script_names_.resolve(pid, name));
 }
 
 void SocketServer::warn(WarningKind kind, std::string_view message) {

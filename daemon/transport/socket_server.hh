@@ -156,6 +156,7 @@ class SocketServer {
   bool output_withheld_ = false;  ///< some output was withheld because the lease expired
   logging::RateLimiter limiter_;
   process::CommandNameReader parent_names_;
+  process::ScriptNames script_names_;
 };
 
 }  // namespace vxs::daemon

@@ -53,15 +53,16 @@ void set_enabled(daemon::EventHandle& event, bool is_enabled) {
   is_enabled ? event.enable() : event.disable();
 }
 
-client::ForwardedClient identify_client(const Descriptor& socket, const std::string& host) {
+client::ForwardedClient identify_client(const Descriptor& socket, const std::string& host,
+                                        process::CommandNameReader& names) {
   ucred peer{};
   socklen_t size = sizeof peer;
   (void)::getsockopt(socket.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size);
   return {.host = host,
           .pid = peer.pid,
           .uid = peer.uid,
-          .command = process::read_command_name(peer.pid),
-          .started_by = process::describe_parent(peer.pid, peer.uid)};
+          .command = names.read(peer.pid),
+          .started_by = process::describe_parent(peer.pid, peer.uid, names)};
 }
 
 }  // namespace
@@ -146,7 +147,7 @@ void Proxy::accept_client() {
                      clients_.size()));
     return accepting_.disable();
   }
-  Client& client = clients_.emplace_front(identify_client(socket, options_.host),
+  Client& client = clients_.emplace_front(identify_client(socket, options_.host, command_names_),
                                           options_.request_timeout, steady_now());
   client.position = clients_.begin();
   client.own.readable =

@@ -14,6 +14,7 @@
 #include "daemon/logging/rate_limiter.hh"
 #include "daemon/loop/event_loop.hh"
 #include "daemon/process/listen_socket.hh"
+#include "daemon/process/peer_process.hh"
 #include "replication/proxy/proxy_session.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"
@@ -90,6 +91,7 @@ class Proxy {
   std::string leader_;  ///< empty if unknown
   Time leader_since_{};
   logging::RateLimiter limiter_;
+  process::CommandNameReader command_names_;
   bool is_stopping_ = false;
   std::thread thread_;
 };

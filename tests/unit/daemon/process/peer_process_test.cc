@@ -1,13 +1,18 @@
-// Tests that CommandNameReader never returns a stale name.
+// Tests that CommandNameReader never returns a stale name, and that ScriptNames cannot hang.
 #include "daemon/process/peer_process.hh"
 
+#include <fcntl.h>
 #include <gtest/gtest.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <csignal>
+#include <filesystem>
+#include <fstream>
 
 #include "tests/support/child_process.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/temp_dir.hh"
 
 namespace vxs::process {
 namespace {
@@ -40,6 +45,19 @@ TEST(CommandNameReader, AlternatesBetweenProcesses) {
   ASSERT_TRUE(support::eventually([&] { return names.read(child.pid()) == "sh"; }));
   EXPECT_EQ(names.read(::getpid()), read_command_name(::getpid()));
   EXPECT_EQ(names.read(child.pid()), "sh");
+}
+
+TEST(ScriptNames, SurvivesProcessWhoseArgumentsBlock) {
+  const support::TempDir directory;
+  const std::filesystem::path proc = directory.path();
+  for (const char* pid : {"1", "2"}) std::filesystem::create_directory(proc / pid);
+  ASSERT_EQ(::mkfifo((proc / "1/cmdline").c_str(), 0600), 0);
+  std::ofstream(proc / "2/cmdline") << "sh" << '\0' << "/etc/backup" << '\0' << "secret";
+  ScriptNames names(proc.string());
+  EXPECT_EQ(names.resolve(1, "sh"), "sh");
+  EXPECT_EQ(names.resolve(2, "sh"), "sh") << "must not start a second thread";
+  const Descriptor writer(::open((proc / "1/cmdline").c_str(), O_RDWR | O_CLOEXEC));
+  EXPECT_TRUE(support::eventually([&] { return names.resolve(2, "sh") == "backup"; }));
 }
 
 }  // namespace
