@@ -37,7 +37,10 @@ bool is_routine_error(std::string_view request, std::string_view error) noexcept
 }
 
 std::string refused_path(std::string_view raw, DomId domid) {
-  raw = raw.substr(0, std::min(raw.find('='), kMaxRefusedPathBytes) + 1);
+  // A quoting mistake joins a value to its path. With "/**", a client could forge the index key of
+  // an omission.
+  raw = raw.substr(0, kMaxRefusedPathBytes + 1);
+  raw = raw.substr(0, std::min(raw.find_first_of("= \t\n*"), kMaxRefusedPathBytes) + 1);
   std::string path;
   if (!raw.empty() && raw.front() != '/' && raw.front() != '@') {
     protocol::append_domain_path(domid, path);

@@ -39,7 +39,8 @@ class RefusalsTest(LiveHistoryTest):
             self.assertEqual(self.client.call("write", "/loop/a.b", "1"), "EINVAL")
 
     def test_invalid_path_is_found_by_itself_and_by_its_parent(self):
-        for path in ("/a/eth0.100/mtu", "/b/0000:03:00", "/c//x", "/d/x \n\x1b[2J", "/e/key=hunter2", "/f/.meta"):
+        for path in ("/a/eth0.100/mtu", "/b/0000:03:00", "/c//x", "/d/x\x1b[2J\n", "/e/key=hunter2", "/f/.meta",
+                     "/g/key hunter2", "/h/key\nhunter2"):
             self.assertEqual(self.client.call("write", path, "hunter2"), "EINVAL")
             [entry] = self.refusals(path)
             self.assertEqual(entry["author"], "xl")
@@ -47,6 +48,10 @@ class RefusalsTest(LiveHistoryTest):
             self.assertRegex(self.screen("show", entry["seq"]), r"(?s)Client: +xl.*invalid\s+path")
         self.assertNotRegex(self.git("log", "-p"), "hunter2|\x1b")
         self.assertEqual(self.vxs("vms"), [])
+
+    def test_a_path_cannot_imitate_an_omission(self):
+        self.client.call("write", "/a/**", "1")
+        self.assertEqual([entry["refusal"]["path"] for entry in self.refusals()], ["/a/*"])
 
     def test_shell_loop_is_bounded_and_hides_no_other_script(self):
         self.install("loop", "#!/bin/sh\nfor i in $(seq 20); do xenstore-write /a.$i 1; done\n")
