@@ -63,7 +63,6 @@ void RequestCounters::count_error(ClientCounters& client, bool is_refusal) noexc
   ++client.errors;
   ++totals_.errors;
   if (!is_refusal) return;
-  ++client.refusals;
   ++totals_.refusals;
 }
 

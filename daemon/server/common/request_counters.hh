@@ -28,7 +28,7 @@ class ClientCounters {
  public:
   std::uint64_t requests = 0;
   std::uint64_t errors = 0;    ///< All error replies, including ENOENT and EAGAIN.
-  std::uint64_t refusals = 0;  ///< A guest's errors that were due to a permission or a quota.
+  std::uint64_t refusals = 0;  ///< The errors that RefusalRecorder has recorded or omitted.
 
   /// Returns the path that the client has read most in its recent requests, or "" if it has made
   /// too few reads or no path stands out. It is an estimate, and may be truncated.

@@ -49,9 +49,10 @@ void RefusalRecorder::on_error(const Request& request, protocol::ErrorCode error
       .error = protocol::error_name(error),
       .quota = hit ? config::quota_info(hit->quota).name : std::string_view(),
       .limit = hit ? hit->limit : 0};
-  counters_.count_error(*connection.counters,
-                        account != nullptr && (hit || store::is_permission_error(refusal.error)));
+  const bool is_denied = account != nullptr && (hit || store::is_permission_error(refusal.error));
+  counters_.count_error(*connection.counters, is_denied);
   if (!hit && store::is_routine_error(refusal.request, refusal.error)) return;
+  ++connection.counters->refusals;
   const std::string path = store::refused_path(requested_path(request), refusal.domid);
   refusal.path = path;
   add(refusal, connection.peer(), connection.origin(), account);

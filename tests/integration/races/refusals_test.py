@@ -70,6 +70,11 @@ class RefusalsTest(LiveHistoryTest):
         self.supervisor.wait()
         self.assertEqual(self.total(), 200)
 
+    def test_top_agrees_with_the_log(self):
+        self.fail_often()
+        self.client.call("read", "/missing")
+        self.assertEqual(sum(row["refused_requests"] for row in self.vxs("top", "requests")), self.total())
+
     def test_omission_survives_a_crash(self):
         self.fail_often()
         os.kill(self.daemon_pid(), signal.SIGKILL)
