@@ -121,21 +121,28 @@ bool is_xenbus_state(const xen::Place& place) {
   return place.is_in_device_end() && place.key == "state";
 }
 
+bool is_script(const HistoryCommit& entry) {
+  return !tool_caller(entry.message.connection.command(), entry.started_by()).empty();
+}
+
 /// Whether Xen's protocols expect `entry` to replace the other client's value: a driver takes over
 /// the nodes that the toolstack has set up, and a guest acknowledges a request.
 bool is_protocol_reply(const HistoryCommit& entry, const Race& race) {
   const xen::Place place = xen::parse(race.path);
-  const bool has_driver = RacingClient::of(entry).is_ring || RacingClient::of(race.other).is_ring;
-  const auto is_script = [](const HistoryCommit& change) {
-    return !tool_caller(change.message.connection.command(), change.started_by()).empty();
-  };
-  if (is_xenbus_state(place)) return !is_script(entry) || !is_script(race.other);
+  const std::string_view value = last_change_of(entry, race.path)->new_value();
+  if (is_xenbus_state(place)) {
+    const bool loses_closing = last_change_of(race.other, race.path)->new_value() == "5" &&
+                               (value == "2" || value == "3" || value == "4");
+    return !loses_closing && (!is_script(entry) || !is_script(race.other));
+  }
+  const bool is_reply =
+      RacingClient::of(entry).is_ring || (RacingClient::of(race.other).is_ring && value == R"("")");
   const bool is_initial = last_change_of(race.other, race.path)->op() == Op::kCreate;
   if (place.side != xen::Side::kNone) return is_initial && is_bulk_change(race.other);
   if (place.area != xen::Area::kDomain) return false;
   // xapi's domain builder, xenguest, normalises the settings that xenopsd has just written.
   return (is_initial && place.subpath.starts_with("/platform/")) ||
-         (has_driver && place.subpath.starts_with("/control/"));
+         (is_reply && place.subpath.starts_with("/control/"));
 }
 
 bool is_suspicious(const HistoryCommit& entry, const Race& race) {
@@ -189,7 +196,7 @@ std::vector<bool> find_suspects(DecodedPart& changes, const KeyPredicate& accept
     const auto is_close = [&](std::size_t other) {
       return interval_within(stamps[other].time_us, start_us, kSuspicionWindowUs).has_value();
     };
-    // The most common case of is_protocol_reply().
+    // Nearly always is_protocol_reply(), and too common to read each commit.
     if (!clients[i].has_process && is_xenbus_state(xen::parse(path))) return false;
     const auto& commits = changes.commits_of(std::string(path));
     for (auto it = std::ranges::upper_bound(commits, i); it != commits.end(); ++it) {
@@ -334,8 +341,10 @@ Result<std::optional<Race>> RaceFinder::find(const HistoryCommit& entry) {
   }
   const auto& range = entry.enclosing_range;
   if (entry.is_failed_transaction() || entry.record_range() || (range && range->is_aggregate) ||
-      !entry.message.domid() || is_bulk_change(entry))
+      !entry.message.domid() || (is_bulk_change(entry) && !is_script(entry)))
     return std::nullopt;
+  // `vxs restore` recreates nodes on purpose.
+  if (entry.message.connection.command() == "vxs") return std::nullopt;
   std::string_view created;
   for (const RequestTrailer& change : entry.message.requests) {
     const bool is_write = change.op() == Op::kWrite && !entry.message.transaction;

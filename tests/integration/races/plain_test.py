@@ -107,6 +107,16 @@ class PlainTest(LiveHistoryTest):
             self.assertEqual(races(*self.vxs("show", entry["seq"])), races(entry))
         self.assertEqual(self.vxs("top", "conflicts"), [])
 
+    def test_only_a_lost_request_to_close_makes_a_state_suspicious(self):
+        toolstack, backend = self.script("xl"), self.script("qemu")
+        state = "/local/domain/0/backend/qdisk/1/768/state"
+        for request, reply in ((1, 2), (5, 6), (5, 4)):
+            toolstack(f"write {state} {request}")
+            backend(f"write {state} {reply}")
+        self.stop()
+        connected, closing, *_ = self.log(state)
+        self.assertEqual(seqs(self.log("--races")), [connected["seq"]] * (seconds_between(closing, connected) <= 0.1))
+
     def test_one_log_has_everything_in_order(self):
         other = self.script("other")
         other("watch /a t", "watch /ab t", "write /a/b/c 0", "write /a/b/in.valid 1")
