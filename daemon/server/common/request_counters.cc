@@ -59,10 +59,10 @@ bool RequestCounters::evict_command() {
   return true;
 }
 
-void RequestCounters::count_error(ClientCounters& client, bool is_refusal) noexcept {
+void RequestCounters::count_error(ClientCounters& client, bool is_denied) noexcept {
   ++client.errors;
   ++totals_.errors;
-  if (!is_refusal) return;
+  if (!is_denied) return;
   ++totals_.refusals;
 }
 

@@ -74,7 +74,8 @@ class RequestCounters {
     if (client.window_ != window_) enter_window(client);
     if (++client.requests >= client.next_sample_) sample(client, peer, header, payload);
   }
-  void count_error(ClientCounters& client, bool is_refusal) noexcept;
+  /// `is_denied` means that a permission or a quota stopped a guest, for Totals::refusals.
+  void count_error(ClientCounters& client, bool is_denied) noexcept;
 
   /// Starts a new window if one is due. Call this at least every ten seconds.
   void advance(std::int64_t now_us) noexcept;
