@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "protocol/path.hh"
+#include "store/base/numbers.hh"
 #include "store/history/format/refusal.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/tree_view.hh"
@@ -82,13 +83,24 @@ Result<std::optional<HistoryCommit>> find_permission_change(const Repository& re
   return commit;
 }
 
-/// Returns true if `perms` grant the request to `domid` itself, rather than to its target.
-bool grants_request(std::span<const protocol::PermEntry> perms, DomId domid,
+/// Returns the guest that a stub domain serves, according to the toolstack, or else `domid`.
+Result<DomId> find_served_guest(const TreeView& tree, DomId domid) {
+  std::string path;
+  protocol::append_domain_path(domid, path);
+  const auto node = VXS_TRY(tree.find(path + "/target"));
+  if (!node) return domid;
+  const std::string value = VXS_TRY(tree.value(*node));
+  return parse_integer<DomId>(value).value_or(domid);
+}
+
+/// Follows transactions::rights_of(), which is in a higher layer and needs exact incarnations.
+bool grants_request(std::span<const protocol::PermEntry> perms, DomId domid, DomId target,
                     std::string_view request) {
   using protocol::Access;
   if (perms.empty()) return false;
-  const auto entry = std::ranges::find_if(perms, [domid](const protocol::PermEntry& candidate) {
-    return (candidate.domid == domid || candidate.domid == kDomIdAny) &&
+  const auto entry = std::ranges::find_if(perms, [&](const protocol::PermEntry& candidate) {
+    return (candidate.domid == domid || candidate.domid == target ||
+            candidate.domid == kDomIdAny) &&
            candidate.incarnation != kIncarnationStale;
   });
   if (entry == perms.begin()) return true;
@@ -181,7 +193,8 @@ Result<std::optional<HistoryCommit>> find_late_grant(const Repository& repositor
   const auto domid = commit.message.domid();
   if (!denial || !domid) return std::nullopt;
   const auto denying = VXS_TRY(find_governing_node({repository, commit.tree}, denial->path));
-  if (grants_request(denying.perms, *domid, denial->request)) return std::nullopt;
+  const DomId target = VXS_TRY(find_served_guest({repository, commit.tree}, *domid));
+  if (grants_request(denying.perms, *domid, target, denial->request)) return std::nullopt;
 
   ChainQuery query = query_permissions(denial->path);
   query.after_seq = commit.seq();
@@ -190,7 +203,7 @@ Result<std::optional<HistoryCommit>> find_late_grant(const Repository& repositor
   const auto visit = [&](const HistoryCommit& later) -> Result<bool> {
     if (later.seq() <= commit.seq() || later.time_us > query.until_us) return true;
     const auto node = VXS_TRY(find_governing_node({repository, later.tree}, denial->path));
-    if (!grants_request(node.perms, *domid, denial->request)) return true;
+    if (!grants_request(node.perms, *domid, target, denial->request)) return true;
     auto change = VXS_TRY(find_permission_change(repository, later, node.path));
     if (change) grant = std::move(change);
     return true;

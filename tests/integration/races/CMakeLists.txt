@@ -22,3 +22,8 @@ vxs_add_test(races_plain
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/plain_test.py
   RUNS vxenstored vxs
   LABELS sanitize_long)
+
+vxs_add_test(races_guests
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/guests_test.py
+  RUNS vxenstored vxs simulated_host
+  LABELS sanitize_long)
