@@ -111,7 +111,7 @@ class SocketServer {
   void resume(Sessions::RestoredClient restored, const store::RecoveryReport& report);
   /// Identifies the client when `request` is its first one.
   void look_up_command(Client& client, const protocol::DecodeResult& request);
-  static void set_process(Client& client, std::int32_t pid);
+  void set_process(Client& client, std::int32_t pid);
   void on_readable(Client& client);
   void receive(Client& client);
   /// Executes up to `budget` complete requests.
