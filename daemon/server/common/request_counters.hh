@@ -28,7 +28,7 @@ class ClientCounters {
  public:
   std::uint64_t requests = 0;
   std::uint64_t errors = 0;    ///< All error replies, including ENOENT and EAGAIN.
-  std::uint64_t refusals = 0;  ///< A guest's errors that were due to a permission or a quota.
+  std::uint64_t refusals = 0;  ///< The errors that RefusalRecorder has recorded or omitted.
 
   /// Returns the path that the client has read most in its recent requests, or "" if it has made
   /// too few reads or no path stands out. It is an estimate, and may be truncated.
@@ -74,7 +74,8 @@ class RequestCounters {
     if (client.window_ != window_) enter_window(client);
     if (++client.requests >= client.next_sample_) sample(client, peer, header, payload);
   }
-  void count_error(ClientCounters& client, bool is_refusal) noexcept;
+  /// `is_denied` means that a permission or a quota stopped a guest, for Totals::refusals.
+  void count_error(ClientCounters& client, bool is_denied) noexcept;
 
   /// Starts a new window if one is due. Call this at least every ten seconds.
   void advance(std::int64_t now_us) noexcept;
