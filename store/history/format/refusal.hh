@@ -11,8 +11,8 @@
 // RequestRefused (store/state/state_change.hh). The record needs its own sequence number, and the
 // history must already have a commit. The domain need not have been introduced. The result is a
 // commit with the tree of its parent, this text in `Domain-Event:`, and the client
-// (StateRecord::watcher) in the same trailers as for a change. The source of the records must skip
-// routine errors and limit their rate, with store/state/refusal_limiter.hh.
+// (StateRecord::watcher) in the same trailers as for a change. The daemon skips routine errors and
+// limits their rate, with store/state/refusal_limiter.hh.
 #pragma once
 
 #include <cstdint>

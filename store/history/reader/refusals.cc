@@ -15,15 +15,16 @@ namespace {
 /// Limits the work of each query, whatever the clients have done.
 constexpr unsigned kMaxRefusalQueryCommits = 256;
 
-/// Like walk_chain(), but parses the commits, and ends after kMaxRefusalQueryCommits.
-Result<void> walk_few_commits(const Repository& repository, const ObjectId& newest,
-                              const ChainQuery& query,
-                              const std::function<Result<bool>(const HistoryCommit&)>& visit) {
+/// Like walk_chain(), but parses the commits, and ends after `limit` of them.
+Result<void> walk_parsed_commits(const Repository& repository, const ObjectId& newest,
+                                 const ChainQuery& query,
+                                 const std::function<Result<bool>(const HistoryCommit&)>& visit,
+                                 unsigned limit = kMaxRefusalQueryCommits) {
   Result<bool> proceeds = true;
   unsigned count = 0;
   VXS_TRY(walk_chain(repository, newest, query, [&](const CommitHead& head, const std::string&) {
     proceeds = read_commit(repository, head.id).and_then(visit);
-    return proceeds.value_or(false) && ++count < kMaxRefusalQueryCommits;
+    return proceeds.value_or(false) && ++count < limit;
   }));
   VXS_TRY(proceeds);
   return {};
@@ -139,7 +140,10 @@ Result<std::optional<RefusalOmissions>> find_omitted_refusals(
   if (start_us) query.since_us = std::max<std::int64_t>(*start_us, 0) - OmittedRefusals::kPeriodUs;
 
   std::optional<RefusalOmissions> found;
-  VXS_TRY(walk_few_commits(repository, head, query, [&](const HistoryCommit& commit) {
+  unsigned count = 0;
+  const auto add = [&](const HistoryCommit& commit) {
+    // Other clients' omissions may lower the sum, but must not hide the first match.
+    if (++count > kMaxRefusalQueryCommits && found) return false;
     const auto refusal = parse_refusal(commit.domain_event());
     if (!refusal || !refusal->is_omission() || commit.time_us < query.since_us ||
         !is_wanted({CommitKey::Kind::kRefusedPath, refusal->stored_path()}) ||
@@ -150,7 +154,8 @@ Result<std::optional<RefusalOmissions>> find_omitted_refusals(
     if (commit.seq() > range.after_seq && commit.time_us >= range.since_us)
       found->count += refusal->count;
     return true;
-  }));
+  };
+  VXS_TRY(walk_parsed_commits(repository, head, query, add, ~0U));
   return found;
 }
 
@@ -161,7 +166,7 @@ Result<bool> has_refusal_within(const Repository& repository, std::string_view p
                                   protocol::is_within(key.text, path);
                          }}};
   bool is_found = false;
-  VXS_TRY(walk_few_commits(repository, head, query, [&](const HistoryCommit& commit) {
+  VXS_TRY(walk_parsed_commits(repository, head, query, [&](const HistoryCommit& commit) {
     const auto refusal = parse_refusal(commit.domain_event());
     is_found = refusal && protocol::is_within(refusal->path, path);
     return !is_found;
@@ -182,7 +187,7 @@ Result<std::optional<DenyingNode>> find_denying_node(const Repository& repositor
     node.set_by = VXS_TRY(find_permission_change(repository, earlier, node.path));
     return !node.set_by;
   };
-  VXS_TRY(walk_few_commits(repository, commit.id, query_permissions(node.path), visit));
+  VXS_TRY(walk_parsed_commits(repository, commit.id, query_permissions(node.path), visit));
   return node;
 }
 
@@ -209,7 +214,7 @@ Result<std::optional<HistoryCommit>> find_late_grant(const Repository& repositor
     return true;
   };
   const auto head = VXS_TRY(repository.main_head());
-  VXS_TRY(walk_few_commits(repository, head, query, visit));
+  VXS_TRY(walk_parsed_commits(repository, head, query, visit));
   return grant;
 }
 

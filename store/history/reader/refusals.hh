@@ -24,8 +24,7 @@ struct RefusalOmissions {
 };
 
 /// Sums the omissions within the bounds of `range` whose subtree overlaps `path` ("" for any), and
-/// that `accept` accepts if it is set. Returns nullopt if there are none. Reads at most 256
-/// commits.
+/// that `accept` accepts if it is set. Returns nullopt if there are none.
 [[nodiscard]] Result<std::optional<RefusalOmissions>> find_omitted_refusals(
     const Repository& repository, const ChainQuery& range, std::string_view path,
     const std::function<bool(const HistoryCommit&)>& accept = {});
