@@ -173,6 +173,8 @@ class OutputTest(unittest.TestCase):
         self.assertTrue(any(commit["process"] for commit in commits))
         self.assertTrue(any(commit["started_by"] for commit in commits))
         vxs("log", "-n", 20)
+        vxs("log", "--op", "watch", "-n", 20)
+        vxs("log", "--by", "unrecorded")
         conflict = vxs("log", "--failed")[0]
         self.assertTrue(vxs("show", conflict["commit"])[0]["conflicts_with"])
         vxs("diff", commits[len(commits) // 2]["commit"], "now")
