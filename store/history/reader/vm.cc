@@ -29,15 +29,6 @@
 namespace vxs::store::reader {
 namespace {
 
-/// Returns the sequence number of the record that created the VM's domain path, or 0 if the path
-/// does not exist.
-Result<Seq> creation_seq(const TreeView& tree, DomId domid) {
-  const auto domain_path = VXS_TRY(tree.find(xen::domain_path(domid)));
-  if (!domain_path) return Seq{0};
-  const auto meta = VXS_TRY(tree.meta(*domain_path));
-  return meta.created.seq;
-}
-
 /// Returns the untruncated value of a node, or "" if it is missing or not stored.
 std::string value_at(const TreeView& tree, const std::string& path) {
   const auto node = tree.find(path);
@@ -446,6 +437,13 @@ VmIdentity vm_identity_in(const TreeView& tree, DomId domid) {
     if (xen::is_uuid(uuid)) return {.uuid = std::move(uuid), .migration = migration};
   }
   return {.uuid = std::move(linked)};
+}
+
+Result<Seq> creation_seq(const TreeView& tree, DomId domid) {
+  const auto domain_path = VXS_TRY(tree.find(xen::domain_path(domid)));
+  if (!domain_path) return Seq{0};
+  const auto meta = VXS_TRY(tree.meta(*domain_path));
+  return meta.created.seq;
 }
 
 Result<bool> instance_exists(const TreeView& tree, const DomainInstance& vm) {

@@ -25,6 +25,10 @@ struct DomainInstance {
   friend bool operator==(const DomainInstance&, const DomainInstance&) = default;
 };
 
+/// Returns the sequence number of the record that created the VM's domain path, or 0 if the path
+/// does not exist.
+[[nodiscard]] Result<Seq> creation_seq(const TreeView& tree, DomId domid);
+
 /// Finds the domain instance that `text` names:
 ///   5, dom5        all instances of the domid
 ///   web1, web1/7   the existing VM with that name (and domid), or else the most recent one

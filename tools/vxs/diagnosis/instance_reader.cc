@@ -73,6 +73,8 @@ class InstanceReader {
 
   Result<RecordedInstance> run(std::int64_t now_us) {
     history_.until_us = now_us;
+    const ObjectId newest = VXS_TRY(repository_.main_head());
+    newest_tree_ = VXS_TRY(tree_of(newest));
     follow_domain(domid_);
     follow_domain(0);
     enqueue(location_.shared->snapshots, false);
@@ -131,7 +133,17 @@ class InstanceReader {
     if (domid != 0 && domid != domid_) {
       const std::string name = reader::vm_name_in(tree(), domid);
       history_.domain_labels[domid] = reader::vm_label(name, domid);
+      anchor(domid);
     }
+  }
+
+  /// Identifies the domain that has `domid` in the current commit, if there is one.
+  void anchor(DomId domid) {
+    const Seq created = reader::creation_seq(tree(), domid).value_or(0);
+    if (created == 0) return;
+    const bool exists_now =
+        reader::creation_seq({repository_, newest_tree_}, domid).value_or(0) == created;
+    history_.anchors[domid] = {instance_.commits.back().seq, exists_now};
   }
 
   /// An excerpt may lack the toolstack's links to the backends.
@@ -166,6 +178,9 @@ class InstanceReader {
     if (instance_.commits.empty()) note_source(commit);
     VXS_TRY(close_gap(current));
     instance_.commits.push_back(current);
+    if (!history_.anchors.contains(domid_) && current.seq >= location_.first_seq &&
+        current.seq < location_.end_seq)
+      anchor(domid_);
     if (history_.is_partial && instance_.commits.size() == 1) follow_unlinked_domains();
     const store::CommitMessage& message = commit.message;
     const bool is_aggregate = message.range && message.range->is_aggregate;
@@ -483,6 +498,7 @@ class InstanceReader {
   const InstanceLocation& location_;
   DomId domid_;
   std::string domain_path_;
+  ObjectId newest_tree_;  ///< Of the whole history.
   RecordedInstance instance_;
   diagnosis::InstanceHistory history_;
 

@@ -84,6 +84,12 @@ struct EarlierRun {
 /// Limits the work for a loop, whose length the guest controls.
 inline constexpr std::size_t kMaxShortRuns = 10;
 
+/// Distinguishes a domain from the others that have had its domid.
+struct DomainAnchor {
+  Seq seq = 0;              ///< A revision at which its domain path existed.
+  bool exists_now = false;  ///< At the end of the whole history, whichever revision is examined.
+};
+
 struct InstanceHistory {
   DomId domid = 0;
   /// 0 if unknown, in which case permission entries for any incarnation of the domid match.
@@ -91,6 +97,8 @@ struct InstanceHistory {
   std::vector<Record> records;  ///< Oldest first. Never empty.
   /// The names of the domains that serve this instance, such as "netvm (dom1)".
   std::map<DomId, std::string> domain_labels;
+  /// For this instance and those domains, unless the history lacks their domain paths.
+  std::map<DomId, DomainAnchor> anchors;
   std::optional<EarlierRun> previous_run;
   /// The unbroken series of short runs that ended just before this instance, newest first.
   std::vector<EarlierRun> short_runs;

@@ -39,6 +39,7 @@ class Replayer {
     vm_.domid = history.domid;
     vm_.incarnation = history.incarnation;
     vm_.domain_labels = history.domain_labels;
+    vm_.anchors = history.anchors;
     vm_.previous_run = history.previous_run;
     vm_.short_runs = history.short_runs;
     vm_.seems_restored = vm_.previous_run && vm_.previous_run->is_saved && !history.is_partial;
@@ -509,6 +510,17 @@ bool Lifecycle::is_short_run() const {
   // The toolstack can suspend a guest without using Xenstore.
   return uptime_us < kBootTime && !has_stopped_on_request() &&
          shutdown_reason != ShutdownReason::kSuspend && !is_partial;
+}
+
+std::string Lifecycle::operand_of(DomId domain) const {
+  const auto found = anchors.find(domain);
+  if (found == anchors.end() || !has_times) return fmt::format("dom{}", domain);
+  return fmt::format("dom{}@{}", domain, found->second.seq);
+}
+
+bool Lifecycle::exists_now(DomId domain) const {
+  const auto found = anchors.find(domain);
+  return found != anchors.end() && found->second.exists_now;
 }
 
 std::string Lifecycle::label_of(DomId domain) const {

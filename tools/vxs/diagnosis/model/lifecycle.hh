@@ -119,6 +119,7 @@ struct Lifecycle {
 
   // Copied from InstanceHistory.
   std::map<DomId, std::string> domain_labels;
+  std::map<DomId, DomainAnchor> anchors;
   std::optional<EarlierRun> previous_run;
   std::vector<EarlierRun> short_runs;
   std::int64_t until_us = 0;
@@ -139,6 +140,11 @@ struct Lifecycle {
   }
   /// Returns "netvm (dom1)", or "dom1" if the name is unknown.
   [[nodiscard]] std::string label_of(DomId domain) const;
+  /// Names this instance, or a domain that serves it, in a suggested command: "dom7@161". Advice
+  /// must not use a name or a bare domid, because both are reused.
+  [[nodiscard]] std::string operand_of(DomId domain) const;
+  /// Whether advice may name `domain` in a command for the running host, such as xl.
+  [[nodiscard]] bool exists_now(DomId domain) const;
   /// Returns the last step that the toolstack, a backend or a script took to start the VM.
   [[nodiscard]] Stamp last_setup_step() const;
   /// Returns the last step that the guest took to connect a device, or `guest_started_at`.
