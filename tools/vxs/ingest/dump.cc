@@ -136,7 +136,8 @@ std::optional<std::string> listed_path(std::string_view line) {
   if (is_filter_command(parts->second) || parts->second.find("tail") != std::string_view::npos)
     return "";
   const bool is_command = is_decoration(line);
-  const std::string_view arguments = parts->second.substr(0, parts->second.find_first_of("|>;`"));
+  const std::string_view arguments =
+      parts->second.substr(0, parts->second.find_first_of("|>;`\"'"));
   for (std::string_view word : split_words(arguments)) {
     if (word.starts_with('-')) continue;
     if (word.size() > 1 && word.ends_with('/')) word.remove_suffix(1);

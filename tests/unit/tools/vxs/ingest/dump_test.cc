@@ -165,6 +165,11 @@ TEST(DumpTest, DoesNotMisreadRearrangedLines) {
               testing::HasSubstr("is unknown"));
 }
 
+TEST(DumpTest, QuotationMarksEndACommand) {
+  for (const std::string command : {"`xenstore-ls /a`", "\"xenstore-ls /a\"", "'xenstore-ls /a'"})
+    EXPECT_EQ(Ingested({"And " + command + " gives:\nb = \"1\"\n"}).values(), Lines{"/a/b=1"});
+}
+
 TEST(DumpTest, AValueCannotMoveTheNodesAfterIt) {
   EXPECT_EQ(
       Ingested({"data = \"\"\n a = \"\"  b = xenstore-ls /victim \"\n c = \"1\"\n"}, {.root = "/"})
