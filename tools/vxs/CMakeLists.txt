@@ -71,6 +71,7 @@ vxs_library(vxs_tool
     diagnosis/model/node_role.cc
     diagnosis/model/operations.cc
     diagnosis/model/permission.cc
+    diagnosis/model/refusals.cc
     diagnosis/model/silence.cc
     diagnosis/model/vm_rules.cc
     diagnosis/explanation.cc

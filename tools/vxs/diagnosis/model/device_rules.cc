@@ -7,10 +7,13 @@
 #include <cerrno>
 #include <ranges>
 
+#include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/xen/device.hh"
+#include "store/xen/paths.hh"
 #include "tools/vxs/diagnosis/model/permission.hh"
+#include "tools/vxs/diagnosis/model/refusals.hh"
 #include "tools/vxs/diagnosis/model/silence.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 #include "tools/vxs/output/display.hh"
@@ -69,19 +72,22 @@ class DeviceRules {
       return with(std::move(finding));
     }
     if (!wait_ || closed_for_shutdown()) return {Outcome::kConnected};
-    if (is_unused()) return {Outcome::kNotNeeded};
-    if (auto finding = first_match({&DeviceRules::permission_denied, &DeviceRules::refused_request,
-                                    &DeviceRules::driver_error}))
-      return with(std::move(finding));
+    auto refusal = refused_request();
+    if (!refusal && is_unused()) return {Outcome::kNotNeeded};
+    if (auto finding = permission_denied()) return with(std::move(finding));
+    if (refusal) return with(std::move(refusal));
+    if (auto finding = driver_error()) return with(explain(std::move(finding)));
     if (lacks_nodes()) return {Outcome::kUnknown};
-    return with(first_match({&DeviceRules::image_missing, &DeviceRules::orphaned_nodes,
-                             &DeviceRules::backend_closed, &DeviceRules::silence}));
+    if (auto finding = first_match({&DeviceRules::image_missing, &DeviceRules::orphaned_nodes}))
+      return with(std::move(finding));
+    return with(explain(first_match({&DeviceRules::backend_closed, &DeviceRules::silence})));
   }
 
   [[nodiscard]] DeviceAssessment assess_detach() const {
     std::optional<Finding> finding;
     // Nothing can close a device whose backend domain is gone.
-    if (wait_ && loss_of_backend_domain() == nullptr && !lacks_nodes()) finding = unplug_finding();
+    if (wait_ && loss_of_backend_domain() == nullptr && !lacks_nodes())
+      finding = explain(unplug_finding());
     return finding ? with(std::move(finding)) : DeviceAssessment{Outcome::kRemoved};
   }
 
@@ -238,6 +244,10 @@ class DeviceRules {
       return std::nullopt;
     // A gap or boundary does not show whether the error is older than the connection.
     if (vm_.has_times && last->stamp.is_inferred && state_.is_connected()) return std::nullopt;
+    if (const auto* const refusal =
+            find_refusal(vm_, {device_.backend_domid, device_.created_at, last->stamp, paths()});
+        refusal != nullptr && !refusal->path.empty())
+      return blame(*refusal);
     const bool has_message = last->text != "error";
     const char* const no_message =
         vm_.is_partial ? "; the input does not show its message" : " without an error message";
@@ -287,52 +297,80 @@ class DeviceRules {
                          "Read " + (is_frontend ? kGuestLog : backend_log()));
   }
 
-  [[nodiscard]] bool concerns_device(const RefusedRequest& refusal) const {
-    std::string_view path = refusal.path;
-    // Use the device's `state` node, because drivers write many nodes that have no role.
-    const std::size_t id_end = path.rfind('/' + device_.id + '/');
-    if (id_end == std::string_view::npos) return false;
-    std::string endpoint(path.substr(0, id_end + device_.id.size() + 1));
-    const NodeRole role = classify_node(endpoint);
-    return role.domid == vm_.domid && role.device_id == device_.id &&
-           xen::frontend_class(role.device_class) == device_.device_class;
+  /// Returns the directories of both ends, and those of their error reports.
+  [[nodiscard]] std::vector<std::string> paths() const {
+    const std::string frontend = xen::frontend_path(vm_.domid, device_.device_class, device_.id);
+    const std::string backend =
+        xen::backend_path(device_.backend_domid, device_.backend_class, vm_.domid, device_.id);
+    return {frontend, backend, xen::error_path(frontend), xen::error_path(backend)};
   }
 
-  /// A refusal explains the failure if it hit one of the device's nodes. The daemon records only
-  /// some of a domain's refusals, so any quota hit counts once the device has stalled or failed.
+  [[nodiscard]] DomId domain_of(Component component) const {
+    if (component == Component::kToolstack) return 0;
+    return component == Component::kFrontend ? vm_.domid : device_.backend_domid;
+  }
+
+  /// Describes the end that gave up first, or else the end that must act next.
+  [[nodiscard]] Stall stall() const {
+    const DeviceStep* const error = first_driver_error();
+    const DeviceStep* const last =
+        error != nullptr || state_.is_detaching ? error : first_closing_step();
+    Stall result{domain_of(wait_->component), wait_->since, cutoff_.at, paths()};
+    if (last == nullptr || wait_->component == Component::kToolstack) {
+      // A guest cannot act before it runs.
+      if (result.domid == vm_.domid && vm_.guest_started_at &&
+          vm_.guest_started_at->seq > result.since.seq)
+        result.since = *vm_.guest_started_at;
+      return result;
+    }
+    return {domain_of(last->component), shortly_before(last->stamp, device_.created_at), cutoff_.at,
+            paths(), error == nullptr ? 0 : error_number(error->text)};
+  }
+
+  /// Finds the refusal behind a driver's error or silence.
+  [[nodiscard]] std::optional<Finding> explain(std::optional<Finding> symptom) const {
+    if (!symptom || symptom->cause == Cause::kGuestSilent) return symptom;
+    return with_refusal(vm_, stall(), std::move(symptom));
+  }
+
+  /// Whether a refusal on one of the device's nodes had no lasting effect.
+  [[nodiscard]] bool is_harmless(const RefusedRequest& refusal) const {
+    if (is_routine(refusal)) return true;
+    // Access to an end that does not exist is denied, and its domid may have been reused.
+    const auto before = device_.steps_before(refusal.stamp.seq);
+    const bool was_complete = !before.empty() && before.back().state.frontend != Xenbus::kAbsent &&
+                              before.back().state.backend != Xenbus::kAbsent;
+    if (!was_complete && (!vm_.is_partial || refusal.request == "READ")) return true;
+    const DomId domid = refusal.stamp.actor.domid;
+    if (stall().domid == domid) return false;
+    // The driver has continued, and the other end has no complaint about a missing node.
+    return first_driver_error() == nullptr && first_closing_step() == nullptr &&
+           std::ranges::any_of(steps_.subspan(before.size()), [&](const DeviceStep& step) {
+             return domain_of(step.component) == domid;
+           });
+  }
+
+  /// Finds a refusal that proves a failure without waiting for a timeout.
   [[nodiscard]] std::optional<Finding> refused_request() const {
-    const auto attempt = steps_of_current_attempt();
-    const std::int64_t since_us = attempt.front().stamp.time_us - kReactionTime;
-    const RefusedRequest* found = nullptr;
+    if (vm_.refusals.empty()) return std::nullopt;
+    const Stall stalled = stall();
+    const std::int64_t since_us = steps_of_current_attempt().front().stamp.time_us - kReactionTime;
     for (const RefusedRequest& refusal : vm_.refusals) {
       const DomId domid = refusal.stamp.actor.domid;
-      if ((domid != vm_.domid && domid != device_.backend_domid) ||
-          refusal.stamp.time_us < since_us || refusal.stamp.seq >= cutoff_.at.seq ||
-          refusal.stamp.seq < device_.created_at.seq) {
-        continue;
-      }
-      // Drivers probe for optional nodes, and reading a node that does not exist can be denied too.
-      const bool is_harmless_read =
-          refusal.request == "READ" &&
-          (!refusal.path.ends_with("/state") || wait_->phase == Phase::kCreation);
-      if (concerns_device(refusal) && !is_harmless_read) return blame(refusal);
-      if (!refusal.quota.empty() && may_stall_device(refusal)) found = &refusal;
+      const auto is_hit = [&](const std::string& path) {
+        return protocol::is_within(refusal.path, path);
+      };
+      if ((domid == vm_.domid || domid == device_.backend_domid) &&
+          refusal.stamp.time_us >= since_us && refusal.stamp.seq >= device_.created_at.seq &&
+          refusal.stamp.seq < cutoff_.at.seq && std::ranges::any_of(stalled.paths, is_hit) &&
+          !is_harmless(refusal))
+        return blame(refusal);
     }
-    return found == nullptr ? std::nullopt : std::optional(blame(*found));
-  }
-
-  [[nodiscard]] bool may_stall_device(const RefusedRequest& refusal) const {
-    // These quotas limit one request. The others refuse every request until usage falls.
-    if (refusal.quota.ends_with("-size") || refusal.quota.starts_with("path") ||
-        refusal.quota.starts_with("perm"))
-      return false;
-    const Component side =
-        refusal.stamp.actor.domid == vm_.domid ? Component::kFrontend : Component::kBackend;
-    if (const DeviceStep* const error = first_driver_error()) return error->component == side;
-    if (const DeviceStep* const closer = first_closing_step()) return closer->component == side;
-    const bool is_backends_turn =
-        wait_->component == Component::kBackend || wait_->component == Component::kHotplugScript;
-    return side == Component::kBackend && is_backends_turn && refusal.stamp.seq >= wait_->since.seq;
+    // A guest that cannot connect its disk crashes before any timeout.
+    const bool is_fatal = vm_.has_crashed() && device_.device_class == "vbd" && !device_.is_cdrom &&
+                          !state_.was_connected;
+    const RefusedRequest* const refusal = is_fatal ? find_refusal(vm_, stalled) : nullptr;
+    return refusal == nullptr ? std::nullopt : std::optional(blame(*refusal));
   }
 
   [[nodiscard]] Finding blame(const RefusedRequest& refusal) const {
@@ -399,23 +437,32 @@ class DeviceRules {
       const NodePermissions& permissions;
       Access access;
       std::string_view operation;
+      bool is_backend = false;
     };
-    for (const auto& [permissions, access, operation] :
+    for (const auto& [permissions, access, operation, is_backend] :
          {Requirement{device_.frontend_state_permissions, Access::kBoth,
                       "write the frontend state"},
           Requirement{device_.frontend_permissions, Access::kBoth,
                       "write to the frontend directory"},
-          Requirement{device_.backend_state_permissions, Access::kRead,
-                      "read the backend state"}}) {
+          Requirement{device_.backend_state_permissions, Access::kRead, "read the backend state"},
+          Requirement{device_.frontend_state_permissions, Access::kRead, "read the frontend state",
+                      true},
+          Requirement{device_.backend_state_permissions, Access::kBoth, "write the backend state",
+                      true}}) {
+      const DomId domid = is_backend ? device_.backend_domid : vm_.domid;
+      // A backend's domain may be privileged, so its permissions count only with a refusal.
+      if (is_backend && !may_lack_refusal(vm_, {domid, device_.created_at, cutoff_.at, paths()}))
+        continue;
       // Outside a transaction, the toolstack may not have set the permissions yet.
       if (wait_->phase == Phase::kCreation || permissions.set_at.seq >= cutoff_.at.seq ||
-          may_access(vm_.domid, vm_.incarnation, permissions.entries, access)) {
+          may_access(domid, is_backend ? 0 : vm_.incarnation, permissions.entries, access)) {
         continue;
       }
       const std::string author = author_or(permissions.set_at, "");
       return error_finding(Cause::kPermissionDenied, permissions.set_at,
-                           fmt::format("the guest cannot {} of {}: the permissions{} deny access",
-                                       operation, name_, author.empty() ? "" : " set by " + author),
+                           fmt::format("{} cannot {} of {}: the permissions{} deny access",
+                                       is_backend ? backend_name() : "the guest", operation, name_,
+                                       author.empty() ? "" : " set by " + author),
                            fmt::format("Run 'vxs log --op perms --vm dom{}', and correct the "
                                        "permissions with xenstore-chmod",
                                        vm_.domid));
@@ -531,10 +578,7 @@ class DeviceRules {
       return false;
     const DeviceStep* const closer = first_closing_step();
     if (closer != nullptr && closer->component == Component::kBackend) return false;
-    if (std::ranges::any_of(vm_.refusals, [&](const RefusedRequest& refusal) {
-          return concerns_device(refusal) && !refusal.quota.empty();
-        }))
-      return false;
+    if (find_refusal(vm_, stall()) != nullptr) return false;
     if ((state_.was_connected || closer != nullptr) && !is_closed_by_firmware()) return false;
     const Stamp boot = vm_.last_setup_step();
     if (!vm_.has_times || boot.is_inferred) return true;

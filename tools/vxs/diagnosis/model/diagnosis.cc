@@ -10,6 +10,7 @@
 #include "store/base/plural.hh"
 #include "tools/vxs/diagnosis/model/evidence.hh"
 #include "tools/vxs/diagnosis/model/permission.hh"
+#include "tools/vxs/diagnosis/model/refusals.hh"
 #include "tools/vxs/diagnosis/model/silence.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 #include "tools/vxs/diagnosis/model/vm_rules.hh"
@@ -20,6 +21,10 @@ namespace {
 
 bool is_crash(const Finding& finding) {
   return finding.cause == Cause::kGuestCrashed || finding.cause == Cause::kCrashLoop;
+}
+
+bool is_refusal(const Finding& finding) {
+  return finding.cause == Cause::kQuotaExceeded || finding.cause == Cause::kPermissionDenied;
 }
 
 /// Puts the root cause first: failures before doubts and waits, explicit errors before silences,
@@ -33,9 +38,11 @@ void rank_findings(const Lifecycle& vm, std::vector<Finding>& findings) {
   };
   const auto explains_crash = [&](const Finding& finding) {
     const DeviceRecord* const device = device_of(finding);
-    const bool is_vital = device == nullptr ? finding.cause == Cause::kDeviceModelFailed
-                                            : device->device_class == "vbd" &&
-                                                  (device->connected_at || !device->is_hotplugged);
+    const bool is_vital =
+        device == nullptr
+            ? finding.cause == Cause::kDeviceModelFailed ||
+                  (is_refusal(finding) && vm.device_model.domid != 0)
+            : device->device_class == "vbd" && (device->connected_at || !device->is_hotplugged);
     return is_vital && vm.cutoff.at.time_us - finding.at.time_us < 2 * kBootTime;
   };
   // A device that was never in use cannot have caused a later failure.
@@ -98,7 +105,8 @@ void inherit(Diagnosis& diagnosis, Finding finding) {
     return;
   finding.headline = fmt::format("depends on stub domain {}, which {}",
                                  vm.label_of(vm.device_model.domid), finding.headline);
-  if (finding.cause != Cause::kHistoryIncomplete) finding.cause = Cause::kDeviceModelFailed;
+  if (finding.cause != Cause::kHistoryIncomplete && !is_refusal(finding))
+    finding.cause = Cause::kDeviceModelFailed;
   finding.device.clear();
   diagnosis.findings.push_back(std::move(finding));
 }
@@ -190,9 +198,9 @@ void add_notes(Diagnosis& diagnosis) {
   // Guests routinely try to read nodes that they may not read.
   std::map<std::string, std::pair<std::uint64_t, const RefusedRequest*>> refusals;
   for (const RefusedRequest& refusal : vm.refusals) {
-    const bool is_routine =
+    const bool is_probe =
         refusal.quota.empty() && (refusal.request == "READ" || refusal.request == "DIRECTORY");
-    if (refusal.stamp.actor.domid != vm.domid || is_routine) continue;
+    if (refusal.stamp.actor.domid != vm.domid || is_probe) continue;
     auto& [count, last] = refusals[refusal.quota];
     count += refusal.count;
     last = &refusal;
@@ -425,6 +433,9 @@ Diagnosis diagnose(const InstanceHistory& history, std::span<const Finding> stub
     if (devices[i].finding) diagnosis.findings.push_back(*std::move(devices[i].finding));
   }
   for (const Finding& finding : stub_findings) inherit(diagnosis, finding);
+  for (Finding& finding : diagnosis.findings) {
+    if (finding.hint.empty()) finding.hint = "Read " + toolstack_log(vm);
+  }
   rank_findings(vm, diagnosis.findings);
   find_phase(diagnosis);
   add_earlier_failures(diagnosis, devices);

@@ -19,13 +19,22 @@ namespace {
 
 constexpr std::size_t kMaxAttachments = 512;
 constexpr std::size_t kMaxRequests = 16;
-constexpr std::size_t kMaxRefusals = 256;
+constexpr std::size_t kMaxRefusalsPerDomain = 512;
 constexpr std::size_t kMaxVmSteps = 64;
 
 template <typename T>
 void append_bounded(std::vector<T>& items, T item, std::size_t limit) {
   if (items.size() == limit) items.erase(items.begin());
   items.push_back(std::move(item));
+}
+
+void append_refusal(std::vector<RefusedRequest>& refusals, RefusedRequest refusal) {
+  const auto domid_of = [](const RefusedRequest& other) { return other.stamp.actor.domid; };
+  const DomId domid = domid_of(refusal);
+  if (static_cast<std::size_t>(std::ranges::count(refusals, domid, domid_of)) ==
+      kMaxRefusalsPerDomain)
+    refusals.erase(std::ranges::find(refusals, domid, domid_of));
+  refusals.push_back(std::move(refusal));
 }
 
 void keep_first(std::optional<Stamp>& first, const Stamp& stamp) {
@@ -124,8 +133,9 @@ class Replayer {
       if (is_guest(stamp)) mark_guest_started(stamp);
       if (refusal->is_omission()) {
         if (!vm_.ended_at) vm_.omitted_refusals += refusal->count;
+        append_refusal(vm_.omissions, {*std::move(refusal), stamp});
       } else if (refusal->is_denial() || !refusal->quota.empty()) {
-        append_bounded(vm_.refusals, {*std::move(refusal), stamp}, kMaxRefusals);
+        append_refusal(vm_.refusals, {*std::move(refusal), stamp});
       }
     } else if (stamp.actor.domid != vm_.domid) {
       apply_event_of_other_domain(event, stamp);
@@ -167,6 +177,10 @@ class Replayer {
 
   void apply_event_of_other_domain(const store::DomainEvent& event, const Stamp& stamp) {
     const DomId domid = stamp.actor.domid;
+    // A stub domain is never restarted, so this is an unrelated guest with its domid.
+    if (event.op == store::Op::kIntroduced && domid == vm_.device_model.domid &&
+        vm_.device_model.running_at)
+      return;
     if (event.op == store::Op::kResumed || event.op == store::Op::kIntroduced) {
       vm_.lost_domains.erase(domid);
     } else if (event.op == store::Op::kReleased) {

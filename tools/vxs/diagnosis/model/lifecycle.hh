@@ -112,7 +112,8 @@ struct Lifecycle {
   /// Every attachment, oldest first, up to a limit. A device that was reattached occurs repeatedly.
   std::vector<DeviceRecord> devices;
   std::map<DomId, DomainLoss> lost_domains;
-  std::vector<RefusedRequest> refusals;  ///< The newest denials and quota hits, oldest first.
+  /// The newest denials and quota hits of each domain, and its omissions, oldest first.
+  std::vector<RefusedRequest> refusals, omissions;
   std::uint64_t omitted_refusals = 0;  ///< A lower bound, for the VM and the domains that serve it.
   std::vector<Gap> gaps;
   std::vector<Step> steps;  ///< The milestones of the VM, as evidence.

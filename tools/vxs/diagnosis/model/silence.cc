@@ -101,29 +101,6 @@ Finding incomplete_finding(const Stamp& at, std::string message) {
           .is_silence = true};
 }
 
-Finding refusal_finding(const Lifecycle& vm, const RefusedRequest& refusal) {
-  const DomId domid = refusal.stamp.actor.domid;
-  const std::string domain =
-      domid == vm.domid ? "the guest" : "driver domain " + vm.label_of(domid);
-  const std::string request = refusal.request + (refusal.path.empty() ? "" : " " + refusal.path);
-  if (refusal.quota.empty()) {
-    return error_finding(Cause::kPermissionDenied, refusal.stamp,
-                         fmt::format("{} was denied {} ({})", domain, request, refusal.error),
-                         fmt::format("Run 'vxs log --op perms {}' to see who set the permissions",
-                                     tools::shell_word(refusal.path)));
-  }
-  const std::string quota =
-      refusal.quota == "unknown" ? "a quota" : fmt::format("its '{}' quota", refusal.quota);
-  return error_finding(
-      Cause::kQuotaExceeded, refusal.stamp,
-      fmt::format("{} exceeded {}{}, so {} failed with {}", domain, quota,
-                  refusal.limit == 0 ? "" : fmt::format(" of {}", refusal.limit), request,
-                  refusal.error),
-      fmt::format("Run 'vxs quota dom{}' to see what fills the quota, then remove those nodes or "
-                  "raise the quota",
-                  domid));
-}
-
 std::string author_or(const Stamp& stamp, std::string_view fallback) {
   const bool is_known =
       !stamp.is_inferred && !stamp.actor.name.starts_with(store::kAnonymousCommandPrefix);

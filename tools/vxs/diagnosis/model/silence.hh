@@ -37,8 +37,6 @@ struct Silence {
                                     std::string hint);
 /// Returns a finding with the verdict kUnknown, for evidence that the history lacks.
 [[nodiscard]] Finding incomplete_finding(const Stamp& at, std::string message);
-/// Returns a finding for a request that exceeded a quota or was denied.
-[[nodiscard]] Finding refusal_finding(const Lifecycle& vm, const RefusedRequest& refusal);
 
 /// Returns the author of a change, or `fallback` if it is unknown or has no meaningful name.
 [[nodiscard]] std::string author_or(const Stamp& stamp, std::string_view fallback);

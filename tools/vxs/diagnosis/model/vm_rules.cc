@@ -7,6 +7,7 @@
 
 #include "protocol/path.hh"
 #include "store/xen/paths.hh"
+#include "tools/vxs/diagnosis/model/refusals.hh"
 #include "tools/vxs/diagnosis/model/silence.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 #include "tools/vxs/output/display.hh"
@@ -147,7 +148,8 @@ class VmRules {
       if (auto finding = abort_finding(wait)) return finding;
     }
     if (!wait) return std::nullopt;
-    if (wait->phase == Phase::kDeviceModel) return device_model_silence(*wait);
+    if (wait->phase == Phase::kDeviceModel)
+      return with_refusal(vm_, stub_stall(wait->since, cutoff_.at), device_model_silence(*wait));
     if (wait->phase == Phase::kGuestBoot) return guest_silence(*wait);
     const std::string hint = "Destroy the paused domain, and read " + toolstack_log(vm_);
     if (vm_.built_at || !vm_.devices.empty()) {
@@ -267,6 +269,11 @@ class VmRules {
                    "a backend domain that does not exist, an invalid device specification, and a "
                    "PCI device that is not assignable",
                    toolstack_log(vm_));
+  }
+
+  [[nodiscard]] Stall stub_stall(const Stamp& since, const Stamp& until) const {
+    const DomId stub = vm_.device_model.domid;
+    return {stub, since, until, {xen::device_model_path(stub, vm_.domid)}};
   }
 
   [[nodiscard]] std::optional<Finding> device_model_silence(const Wait& wait) const {
@@ -433,6 +440,8 @@ class VmRules {
         Cause::kDeviceModelFailed, loss->second.at,
         fmt::format("stub domain {} {}", vm_.label_of(stub), describe_loss(loss->second)),
         "Read " + device_model_log(vm_));
+    const Stall stall = stub_stall(shortly_before(finding.at, vm_.created_at), finding.at);
+    if (loss->second.reason) finding = with_refusal(vm_, stall, finding).value_or(finding);
     finding.headline = "lost its device model";
     return finding;
   }
@@ -472,7 +481,6 @@ class VmRules {
     if (!finding) return std::nullopt;
     const bool is_waiting = finding->verdict == Verdict::kInProgress;
     finding->headline = is_suspended ? "is suspended" : "has stopped";
-    if (is_waiting) finding->hint.clear();
     if (is_waiting && !is_suspended) finding->headline = "is stopping";
     return finding;
   }
@@ -529,9 +537,11 @@ std::optional<Finding> judge_request(const Lifecycle& vm, const ControlRequest& 
   const Wait wait = request_wait(request);
   const std::string requester = author_or(request.requested_at, "the toolstack");
   const std::string waited = format_elapsed(cutoff.at.time_us - wait.since.time_us);
+  const Stall stall{
+      vm.domid, wait.since, cutoff.at, {xen::domain_path(vm.domid, "control/shutdown")}};
   const auto denied = std::ranges::find_if(vm.refusals, [&](const RefusedRequest& refusal) {
     return refusal.stamp.actor.domid == vm.domid && refusal.stamp.seq > request.requested_at.seq &&
-           refusal.path == xen::domain_path(vm.domid, "control/shutdown");
+           refusal.path == stall.paths.front();
   });
   std::optional<Finding> finding;
   if (request.acknowledged_at) {
@@ -552,6 +562,7 @@ std::optional<Finding> judge_request(const Lifecycle& vm, const ControlRequest& 
                                    request.command, requester, waited),
                        "Check that the guest is not paused or hung, and that it has PV drivers. "
                        "An HVM guest without them needs an ACPI event (with xl, 'shutdown -F')"});
+    finding = with_refusal(vm, stall, std::move(finding));
   }
   if (is_suspend) return with_headline(std::move(finding), "suspending", "failed to suspend");
   if (request.command == "reboot")
