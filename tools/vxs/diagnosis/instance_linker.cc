@@ -6,12 +6,14 @@
 #include <functional>
 
 #include "protocol/path.hh"
+#include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/history/format/message_parts.hh"
 #include "store/history/reader/boundary.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/requests.hh"
+#include "store/history/reader/vm.hh"
 #include "store/xen/paths.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
@@ -52,6 +54,24 @@ Result<void> find_recent_request(
       });
 }
 
+/// Returns the guest whose device model runs in `stub` as of `commit`, or 0.
+DomId find_guest(const reader::Repository& repository, const InstanceCommit& commit,
+                 const Lifecycle& stub) {
+  const reader::TreeView tree(repository, commit.tree);
+  const auto read_domid = [&](DomId domid, std::string_view key) -> DomId {
+    const auto node = tree.find(xen::domain_path(domid, key)).value_or(std::nullopt);
+    return parse_integer<DomId>(node ? tree.value(*node).value_or("") : "").value_or(0);
+  };
+  DomId guest = read_domid(stub.domid, "target");
+  if (guest == 0 && stub.name.ends_with("-dm")) {
+    const auto named =
+        reader::find_vm(repository, commit.id, stub.name.substr(0, stub.name.rfind('-')), false);
+    if (named && read_domid(named->domid, "image/device-model-domid") == stub.domid)
+      guest = named->domid;
+  }
+  return guest;
+}
+
 }  // namespace
 
 Result<std::optional<Instance>> InstanceLinker::diagnose(const InstanceLocation& location) {
@@ -70,26 +90,46 @@ Result<std::optional<Instance>> InstanceLinker::diagnose(const InstanceLocation&
     VXS_TRY(link_earlier_runs(instance, recorded.history));
   if (recorded.history.previous_run || !inherited.empty())
     instance.diagnosis = diagnosis::diagnose(recorded.history, inherited);
+  VXS_TRY(excuse_if_stub_domain(instance));
   if (seeks_loop) VXS_TRY(note_missing_runs(instance.diagnosis));
   if (depth_ == Depth::kContext) VXS_TRY(note_change_before_crash(instance));
   return instance;
 }
 
-Result<std::optional<Instance>> InstanceLinker::diagnose_alone(DomId domid, Seq seq,
-                                                               const store::ObjectId& as_of,
-                                                               std::int64_t until_us) const {
+Result<std::optional<Instance>> InstanceLinker::diagnose_alone(
+    DomId domid, Seq seq, const store::ObjectId& as_of, std::int64_t until_us,
+    std::span<const diagnosis::Finding> inherited) const {
   const auto head = VXS_TRY(reader::read_commit_head(repository_, as_of));
   std::optional<Instance> result;
   const auto visit = [&](const InstanceLocation& location) -> Result<bool> {
     if (location.first_seq > seq) return true;
     RecordedInstance recorded = VXS_TRY(read_instance(repository_, location, until_us));
     if (!recorded.history.records.empty())
-      result = Instance{diagnosis::diagnose(recorded.history), location.first_seq, location.end_seq,
-                        std::move(recorded.commits)};
+      result = Instance{diagnosis::diagnose(recorded.history, inherited), location.first_seq,
+                        location.end_seq, std::move(recorded.commits)};
     return false;
   };
   VXS_TRY(find_instances(repository_, head, {.domids = {domid}}, visit));
   return result;
+}
+
+Result<void> InstanceLinker::excuse_if_stub_domain(Instance& instance) const {
+  diagnosis::Diagnosis& stub = instance.diagnosis;
+  const auto end =
+      std::ranges::lower_bound(instance.commits, stub.vm.cutoff.at.seq, {}, &InstanceCommit::seq);
+  if (stub.findings.empty() || stub.vm.domid == 0 || end == instance.commits.begin()) return {};
+  const DomId domid = find_guest(repository_, *std::prev(end), stub.vm);
+  if (domid == 0) return {};
+  // This also adds the guest to a report.
+  stub.vm.domain_labels[domid] =
+      reader::vm_label(reader::vm_name_in({repository_, std::prev(end)->tree}, domid), domid);
+  stub.excuse_stub_domain(true);  // This usually saves the search for the guest.
+  if (stub.verdict() != diagnosis::Verdict::kFailed) return {};
+  const auto guest =
+      VXS_TRY(diagnose_alone(domid, instance.first_seq, head_, now_us_, stub.findings));
+  if (guest && guest->diagnosis.vm.device_model.domid == stub.vm.domid)
+    stub.excuse_stub_domain(guest->diagnosis.verdict() >= diagnosis::Verdict::kUnknown);
+  return {};
 }
 
 Result<std::vector<diagnosis::Finding>> InstanceLinker::stub_findings(const Instance& guest) const {

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -49,9 +50,10 @@ class InstanceLinker {
   };
 
   /// Diagnoses, without any links, the instance of `domid` that existed at `seq`.
-  [[nodiscard]] Result<std::optional<Instance>> diagnose_alone(DomId domid, Seq seq,
-                                                               const store::ObjectId& as_of,
-                                                               std::int64_t until_us) const;
+  [[nodiscard]] Result<std::optional<Instance>> diagnose_alone(
+      DomId domid, Seq seq, const store::ObjectId& as_of, std::int64_t until_us,
+      std::span<const diagnosis::Finding> inherited = {}) const;
+  [[nodiscard]] Result<void> excuse_if_stub_domain(Instance& instance) const;
   [[nodiscard]] Result<std::vector<diagnosis::Finding>> stub_findings(const Instance& guest) const;
   /// Returns the instance of `vm` that had stopped before `start`. If `is_recent` is set, searches
   /// only as far back as the previous member of a loop can have started.

@@ -243,6 +243,7 @@ TEST_F(VxsDiagnosisTest, GuestInheritsTheFindingsOfItsStubDomain) {
   scenario.write(home(3) + "/device/vif/0/state", "6", 3);
   wait(900);
   EXPECT_THAT(vxs({"why", "web"}), StartsWith("0 "));
+  EXPECT_THAT(vxs({"why", "web-dm"}), StartsWith("0 "));
 }
 
 TEST_F(VxsDiagnosisTest, OverviewIncludesTheDevicesOfDom0) {

@@ -6,6 +6,7 @@
 #include <map>
 #include <ranges>
 #include <tuple>
+#include <utility>
 
 #include "store/base/plural.hh"
 #include "tools/vxs/diagnosis/model/evidence.hh"
@@ -94,14 +95,18 @@ void keep_failed_start(const Lifecycle& vm, const DeviceRecord& device,
   assessment.finding = finding;
 }
 
+/// A stub domain closes its devices when the guest unplugs the emulated ones.
+bool is_closed_by_frontend(const Finding& finding) {
+  return finding.cause == Cause::kDisconnected && finding.is_silence;
+}
+
 /// Adds a finding of the stub domain to those of its guest.
 void inherit(Diagnosis& diagnosis, Finding finding) {
   const Lifecycle& vm = diagnosis.vm;
   // The guest's own rules cover the creation of its stub domain, and the loss of a running one.
   if (finding.device.empty() && (!is_crash(finding) || vm.device_model.running_at)) return;
-  // A stub domain closes its devices when the guest unplugs the emulated ones.
-  const bool is_unplugged = finding.cause == Cause::kDisconnected && finding.is_silence;
-  if (is_unplugged || finding.cause == Cause::kWaiting || finding.at.seq >= vm.cutoff.at.seq)
+  if (is_closed_by_frontend(finding) || finding.cause == Cause::kWaiting ||
+      finding.at.seq >= vm.cutoff.at.seq)
     return;
   finding.headline = fmt::format("depends on stub domain {}, which {}",
                                  vm.label_of(vm.device_model.domid), finding.headline);
@@ -318,6 +323,31 @@ void Diagnosis::restrict_to(const std::set<std::string>& device_names) {
   std::erase_if(operations, [&](const Operation& operation) {
     return !operation.device.empty() && !device_names.contains(operation.device);
   });
+}
+
+void Diagnosis::excuse_stub_domain(bool has_guest_failed) {
+  for (Finding& finding : std::exchange(findings, {})) {
+    const auto device = std::ranges::find(devices, finding.device,
+                                          [](const Device& each) { return each.record.name(); });
+    const bool has_just_closed = finding.cause == Cause::kWaiting && device != devices.end() &&
+                                 device->wait && device->wait->phase == Phase::kReconnect &&
+                                 device->wait->component == Component::kFrontend;
+    if (!has_just_closed && !is_closed_by_frontend(finding)) {
+      if (has_guest_failed || finding.verdict != Verdict::kFailed) {
+        findings.push_back(std::move(finding));
+        continue;
+      }
+      notes.push_back(fmt::format("this stub domain {}, which did not affect its guest: {}",
+                                  finding.headline, finding.message));
+    }
+    std::erase_if(operations, [&](const Operation& operation) {
+      return operation.device == finding.device && operation.verdict != Verdict::kHealthy;
+    });
+    if (device == devices.end()) continue;
+    device->outcome = Outcome::kNotNeeded;
+    device->wait.reset();
+  }
+  if (findings.empty()) wait.reset();
 }
 
 Verdict Diagnosis::verdict() const {
