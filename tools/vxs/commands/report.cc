@@ -170,7 +170,7 @@ class ReportWriter {
       vm = VXS_TRY(investigator.find(options_.vm));
       (void)anonymiser_.vm_name(vm->diagnosis.vm.name);  // It gets the first number.
       vm_operand_ = fmt::format("dom{}", vm->diagnosis.vm.domid);
-      if (vm->end_seq != ~Seq{0}) vm_operand_ += fmt::format("@{}", vm->commits.front().seq);
+      if (vm->end_seq != ~Seq{0}) vm_operand_ = vm->diagnosis.vm.operand_of(vm->diagnosis.vm.domid);
     }
     const ReportScope scope =
         VXS_TRY(select_report_scope(repository, investigator, vm ? &*vm : nullptr, range));

@@ -228,9 +228,10 @@ class HostOverview {
     const auto orphans = VXS_TRY(find_orphans({repository_, investigator_.head().tree}));
     if (!problems_.empty() || !orphans.empty()) out.write("\n");
     if (!problems_.empty()) {
+      const diagnosis::Lifecycle& first = problems_.front().diagnosis.vm;
       write_wrapped(out, Colour::kBold,
                     fmt::format("Next: Run '{}' to see the evidence for the first of these.",
-                                suggest("why " + vm_operand(problems_.front()))));
+                                suggest("why " + first.operand_of(first.domid))));
     }
     if (!orphans.empty()) {
       write_wrapped(out, Colour::kYellow,
@@ -244,14 +245,6 @@ class HostOverview {
   [[nodiscard]] std::string suggest(const std::string& command) const {
     return fmt::format("{} {}{}", command_prefix(context_.common, Subject::kHistory), command,
                        at_.empty() ? "" : " --at " + shell_word(at_));
-  }
-
-  /// Returns "dom7", or the form "dom7@161" if a later VM has reused the domid.
-  [[nodiscard]] std::string vm_operand(const Instance& instance) const {
-    std::string domain = fmt::format("dom{}", instance.diagnosis.vm.domid);
-    const auto latest = investigator_.find(domain);
-    if (latest && latest->first_seq == instance.first_seq) return domain;
-    return fmt::format("{}@{}", domain, instance.first_seq);
   }
 
   Context& context_;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "store/history/reader/commit_chain.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::tools {
 namespace {
@@ -65,9 +66,14 @@ Result<PastNode> find_past_node(const Context& context, const reader::Repository
     auto last = VXS_TRY(read_past_node(repository, removal->first_parent, target));
     if (last) return *std::move(last);
   }
+  // The name may select another VM at the end of the history.
+  std::string operand = target.path;
+  if (target.vm.from_seq != 0)
+    operand.replace(0, xen::domain_path(target.vm.domid).size(),
+                    instance_operand(target.vm.domid, last_seq) + ':');
   return not_found(fmt::format("{}: it has been removed", message),
                    fmt::format("use '--at {}' for its last state, or run 'vxs log {}'", last_seq,
-                               shell_word(path)));
+                               shell_word(operand)));
 }
 
 }  // namespace vxs::tools

@@ -55,6 +55,8 @@ std::string shell_word(std::string_view word) {
   return is_printable ? quoted : "$'" + quoted + '\'';
 }
 
+std::string instance_operand(DomId domid, Seq seq) { return fmt::format("dom{}@{}", domid, seq); }
+
 std::string command_prefix(const CommonOptions& common, Subject subject) {
   const auto arguments = source_arguments(common, subject);
   const bool names_history = std::ranges::any_of(

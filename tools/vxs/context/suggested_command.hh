@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "protocol/ids.hh"
 #include "tools/vxs/context/source_options.hh"
 
 namespace vxs::tools {
@@ -16,6 +17,10 @@ namespace vxs::tools {
 /// Quotes `word` for a shell, if necessary. The result is printable ASCII, so Output does not alter
 /// it. It uses backslashes where possible, because a suggested command is itself in quotes.
 [[nodiscard]] std::string shell_word(std::string_view word);
+
+/// Returns "dom7@161", which selects the same VM after its name or domid has been reused.
+/// REQUIRES: the VM's domain path existed at `seq`.
+[[nodiscard]] std::string instance_operand(DomId domid, Seq seq);
 
 /// Returns the start of a command on `subject` that uses the same source, such as "vxs -R a.git".
 [[nodiscard]] std::string command_prefix(const CommonOptions& common, Subject subject);

@@ -130,11 +130,13 @@ class InstanceReader {
       enqueue(found->second, true);
     if (const auto found = shared.find(domid); found != shared.end()) enqueue(found->second, false);
     if (!instance_.commits.empty()) queue_.erase(age_);  // It is being read.
-    if (domid != 0 && domid != domid_) {
-      const std::string name = reader::vm_name_in(tree(), domid);
-      history_.domain_labels[domid] = reader::vm_label(name, domid);
-      anchor(domid);
-    }
+    identify(domid);
+  }
+
+  void identify(DomId domid) {
+    if (domid == 0 || domid == domid_) return;
+    history_.domain_labels[domid] = reader::vm_label(reader::vm_name_in(tree(), domid), domid);
+    anchor(domid);
   }
 
   /// Identifies the domain that has `domid` in the current commit, if there is one.
@@ -420,6 +422,8 @@ class InstanceReader {
       const NodeRole backend = diagnosis::classify_node(change.value);
       if (backend.kind == NodeRole::Kind::kBackend && backend.domid == domid_ &&
           backends_.size() < kMaxBackends) {
+        // Another driver domain may have the domid by now.
+        if (domains_.contains(backend.host_domid)) identify(backend.host_domid);
         follow_domain(backend.host_domid);
         backends_.insert(change.value);
       }

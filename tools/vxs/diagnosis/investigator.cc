@@ -6,6 +6,7 @@
 #include <chrono>
 #include <set>
 
+#include "store/base/numbers.hh"
 #include "store/base/time_text.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/timeline.hh"
@@ -93,7 +94,10 @@ Result<Investigator> Investigator::open(const CommonOptions& common,
 Result<Instance> Investigator::find(const std::string& vm) const {
   const auto found = VXS_TRY(reader::find_vm(*repository_, head_.id, vm));
   // In a snapshot, a domain path may have been created before the instance's first record.
-  const Seq seq = found.from_seq == 0 ? found.to_seq : found.from_seq;
+  Seq seq = found.from_seq == 0 ? found.to_seq : found.from_seq;
+  // A domain can take over the domain path of an earlier one.
+  if (const std::string prefix = fmt::format("dom{}@", found.domid); vm.starts_with(prefix))
+    seq = std::max(seq, parse_integer<Seq>(vm.substr(prefix.size())).value_or(0));
   std::optional<Instance> result;
   InstanceLinker linker(*repository_, head_.id, now_us_, InstanceLinker::Depth::kContext);
   VXS_TRY(find_instances(

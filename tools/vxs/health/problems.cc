@@ -282,10 +282,13 @@ class ProblemFinder {
     if (count == 0 || !is_recent(time_us)) return;
     std::string advice;
     if (domid != health_.location.control_domid && domid != health_.location.store_domid) {
+      // The domain may have gone since.
+      const bool is_listed =
+          std::ranges::count(health_.over_quota_domains, domid, &OverQuotaDomain::domid) != 0;
       advice = fmt::format(
-          "dom{0} exceeded its memory quota. Check 'vxs quota {0}', raise 'memory' in the "
+          "dom{} exceeded its memory quota. {} 'memory' in the "
           "[quota] section of the configuration, and re-attach devices that did not connect.",
-          domid);
+          domid, is_listed ? fmt::format("Check 'vxs quota {}', raise", domid) : "Raise");
     } else {
       advice =
           "The client stopped reading until its event queue was full. Restart that client if it "

@@ -207,8 +207,10 @@ class DeviceRules {
         steps_.back().stamp, fmt::format("the history omits the state of {}, because its writer "
                                          "exceeded the history quota or the value is redacted",
                                          name_));
-    finding.hint = fmt::format("Run 'xenstore-ls /local/domain/{}/device' to see the current state",
-                               vm_.domid);
+    if (vm_.exists_now(vm_.domid)) {
+      finding.hint = fmt::format(
+          "Run 'xenstore-ls /local/domain/{}/device' to see the current state", vm_.domid);
+    }
     return finding;
   }
 
@@ -226,7 +228,10 @@ class DeviceRules {
         Cause::kBackendDomainLost, loss->at,
         fmt::format("driver domain {}, which serves {}, {}", domain, name_, describe_loss(*loss)),
         fmt::format(
-            "Run 'vxs why dom{}'{}", device_.backend_domid,
+            "{}{}",
+            vm_.anchors.contains(device_.backend_domid)
+                ? fmt::format("Run 'vxs why {}'", vm_.operand_of(device_.backend_domid))
+                : "Read the toolstack's log of the driver domain",
             is_open() ? ". Once the driver domain is running, detach the device and attach it again"
                       : ""));
     if (loss->at.is_inferred) finding.headline = "lost " + name_;
@@ -463,9 +468,9 @@ class DeviceRules {
                            fmt::format("{} cannot {} of {}: the permissions{} deny access",
                                        is_backend ? backend_name() : "the guest", operation, name_,
                                        author.empty() ? "" : " set by " + author),
-                           fmt::format("Run 'vxs log --op perms --vm dom{}', and correct the "
+                           fmt::format("Run 'vxs log --op perms --vm {}', and correct the "
                                        "permissions with xenstore-chmod",
-                                       vm_.domid));
+                                       vm_.operand_of(vm_.domid)));
     }
     return std::nullopt;
   }

@@ -239,6 +239,11 @@ void add_notes(Diagnosis& diagnosis) {
     diagnosis.notes.emplace_back(
         "the guest cannot write control/shutdown, so it cannot acknowledge a request to shut down "
         "or suspend");
+  if (!diagnosis.findings.empty() && !vm.ended_at && vm.anchors.contains(vm.domid) &&
+      !vm.exists_now(vm.domid))
+    diagnosis.notes.emplace_back(
+        "this domain has ended since, so its domid, name and log files may now belong to another "
+        "VM");
   if (vm.has_expired_start)
     diagnosis.notes.push_back(
         fmt::format("older history is missing, so the changes of this VM up to #{} are unknown",

@@ -11,6 +11,7 @@
 #include "store/base/text.hh"
 #include "store/xen/device.hh"
 #include "store/xen/paths.hh"
+#include "tools/vxs/context/suggested_command.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 
@@ -529,12 +530,13 @@ bool Lifecycle::is_short_run() const {
 std::string Lifecycle::operand_of(DomId domain) const {
   const auto found = anchors.find(domain);
   if (found == anchors.end() || !has_times) return fmt::format("dom{}", domain);
-  return fmt::format("dom{}@{}", domain, found->second.seq);
+  return tools::instance_operand(domain, found->second.seq);
 }
 
 bool Lifecycle::exists_now(DomId domain) const {
   const auto found = anchors.find(domain);
-  return found != anchors.end() && found->second.exists_now;
+  return found != anchors.end() && found->second.exists_now &&
+         (domain == domid ? !ended_at : !lost_domains.contains(domain));
 }
 
 std::string Lifecycle::label_of(DomId domain) const {

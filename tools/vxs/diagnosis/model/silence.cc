@@ -21,6 +21,11 @@ std::string or_libvirt_log(const Lifecycle& vm, const std::string& xl_log) {
   return vm.is_created_by_command() ? xl_log : xl_log + " or, with libvirt, " + kLibvirtLog;
 }
 
+/// A log keeps the name with which the domain was created, also after a rename or a migration.
+std::string name_in_logs(const Lifecycle& vm) {
+  return vm.first_name.empty() ? "NAME" : tools::shell_word(vm.first_name);
+}
+
 }  // namespace
 
 const Gap* gap_between(const Lifecycle& vm, const Stamp& since, const Cutoff& cutoff) {
@@ -112,7 +117,7 @@ std::string toolstack_name(const Lifecycle& vm) {
 }
 
 std::string monitor_log(const Lifecycle& vm) {
-  const std::string name = vm.name.empty() ? "NAME" : vm.name;
+  const std::string name = name_in_logs(vm);
   switch (vm.toolstack) {
     case Lifecycle::Toolstack::kLibvirt:
       // libvirt opens the VM's own log only after a successful start.
@@ -141,7 +146,7 @@ std::string device_model_log(const Lifecycle& vm) {
   if (vm.domid == 0) return "the system log of xen-qemu-dom0-disk-backend.service";
   if (vm.device_model.domid != 0)
     return "the console log of stub domain " + vm.label_of(vm.device_model.domid);
-  return fmt::format("/var/log/xen/qemu-dm-{}.log", vm.name.empty() ? "NAME" : vm.name);
+  return fmt::format("/var/log/xen/qemu-dm-{}.log", name_in_logs(vm));
 }
 
 std::string_view describe_loss(const DomainLoss& loss) {

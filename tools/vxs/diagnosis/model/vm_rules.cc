@@ -217,7 +217,8 @@ class VmRules {
           Cause::kToolstackAborted, "after it had started the boot loader",
           "a disk on which the boot loader finds no kernel, an invalid kernel, and too little "
           "memory",
-          fmt::format("/var/log/xen/bootloader.{}.log and {}", vm_.domid, toolstack_log(vm_)));
+          fmt::format("/var/log/xen/bootloader.{0}.log (a later dom{0} rotates it) and {1}",
+                      vm_.domid, toolstack_log(vm_)));
     }
     if (!vm_.built_at && vm_.seems_restored) {
       return aborted(Cause::kToolstackAborted, "before it had restored or built the domain",

@@ -117,7 +117,7 @@ TEST(FailedDevice, QuotaOutranksTheErrorThatItCauses) {
   vm.refuse({"WRITE", "ENOSPC", "/local/domain/5/device/vif/0/queue-0/tx-ring-ref", "nodes", 1000});
   vm.by_guest().write("error/device/vif/0/error", "28 writing tx-ring-ref").frontend_state("5");
   EXPECT_EQ(vm.result(), "failed vif0 quota_exceeded");
-  EXPECT_THAT(vm.text(), AllOf(HasSubstr("'nodes' quota of 1000"), HasSubstr("vxs quota dom5")));
+  EXPECT_THAT(vm.text(), AllOf(HasSubstr("'nodes' quota of 1000"), HasSubstr("vxs ls dom5: --at")));
 }
 
 TEST(FailedDevice, OrphanedBackendFromPreviousInstance) {
