@@ -88,8 +88,8 @@ class SimulatedHost(contextlib.AbstractContextManager):
             file.truncate(mmap.PAGESIZE)
             self._clock = memoryview(mmap.mmap(file.fileno(), 0)).cast("q")
         self._clock[DISK_TOTAL] = self._clock[DISK_FREE] = DISK_SIZE
-        self._options = ["--config", self.dir / "config", "--state-dir", self.state]
-        self._environment = ENVIRONMENT | {
+        self.options = ["--config", self.dir / "config", "--state-dir", self.state]
+        self.environment = ENVIRONMENT | {
             "XENSTORED_RUNDIR": self.run_dir, "FAKE_BOOT_ID_FILE": self.dir / "boot-id",
             "FAKE_CLOCK_FILE": self.dir / "clock", "FAKE_DISK_DIR": self.state,
             "FAKE_MONOTONIC_PROGRAM": "vxenstored-history",
@@ -128,10 +128,10 @@ class SimulatedHost(contextlib.AbstractContextManager):
         with open(self.dir / "log", "a") as log:
             self.supervisor = subprocess.Popen(
                 [self.build / "daemon/vxenstored", "--no-fork", "--xen", "on", "--backoff-max", "20ms",
-                 "--pid-file", self.run_dir / "pid", *self._options, *options],
-                env=self._environment | {
+                 "--pid-file", self.run_dir / "pid", *self.options, *options],
+                env=self.environment | {
                     "FAKEXEN_DIR": self.run_dir / "machine",
-                    "LD_PRELOAD": f"{BUILD}/tests/fakexen/libfakexen.so:{self._environment['LD_PRELOAD']}"},
+                    "LD_PRELOAD": f"{BUILD}/tests/fakexen/libfakexen.so:{self.environment['LD_PRELOAD']}"},
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
         self.client = WireClient()
         wait_until(lambda: self.client.connect_ex(str(self.run_dir / "socket")) == 0, "the daemon listens")
@@ -193,7 +193,7 @@ class SimulatedHost(contextlib.AbstractContextManager):
                           "the settings are in effect")
 
     def vxs(self, *arguments, check=True):
-        return run(self.build / "tools/vxs", *self._options, *arguments, check=check, env=self._environment)
+        return run(self.build / "tools/vxs", *self.options, *arguments, check=check, env=self.environment)
 
     def git(self, *arguments):
         return run("git", "--git-dir", self.history, *arguments).stdout
@@ -210,9 +210,9 @@ class SimulatedHost(contextlib.AbstractContextManager):
         self.guests.append(guest)
         domid, home = guest.domid, guest.home
         front, back = f"{home}/device/vif/0", f"/local/domain/0/backend/vif/{domid}/0"
-        self._create((home, 0, domid, {"name": name, "domid": domid}), (f"{home}/data", domid, 0, {}))
+        self.create((home, 0, domid, {"name": name, "domid": domid}), (f"{home}/data", domid, 0, {}))
         self.client.call(Type.INTRODUCE, domid, STORE_GFN, guest.port)
-        self._create((front, domid, 0, {"backend": back, "backend-id": 0, "state": 1}),
+        self.create((front, domid, 0, {"backend": back, "backend-id": 0, "state": 1}),
                      (back, 0, domid, {"frontend": front, "frontend-id": domid, "online": 1, "state": 1}))
         if connects:
             self.write(f"{back}/state", 2)
@@ -228,7 +228,7 @@ class SimulatedHost(contextlib.AbstractContextManager):
         guest.destroy()
         wait_until(lambda: self.client.call(Type.IS_DOMAIN_INTRODUCED, guest.domid) == "F", "the VM is released")
 
-    def _create(self, *directories):
+    def create(self, *directories):
         transaction = int(self.client.call(Type.TRANSACTION_START))
         for path, owner, reader, nodes in directories:
             self.client.call(Type.MKDIR, path, transaction=transaction)

@@ -18,3 +18,11 @@ vxs_add_test(recordings_excerpts
 vxs_add_test(recordings_report
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/report_test.py
   RUNS vxs)
+
+vxs_add_test(recordings_hints
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/hints_test.py
+  RUNS vxs)
+
+vxs_add_test(recordings_causes
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/causes_test.py
+  RUNS vxenstored vxs simulated_host)
