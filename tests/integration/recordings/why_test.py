@@ -115,7 +115,7 @@ class RecordingsTest(unittest.TestCase):
                 yield str(path.relative_to(RECORDINGS)), label, *mark
 
     def test_every_mark_is_recorded_and_every_failure_has_a_cause(self):
-        recorded = {label for path in RECORDINGS.glob("vxenstored/*.marks") for label in read_marks(path)}
+        recorded = {label for path in RECORDINGS.glob("*/*.marks") for label in read_marks(path)}
         self.assertEqual(recorded, set(TRUTH))
         self.assertLessEqual({label for label, row in TRUTH.items() if row["verdict"] == "failed"}, set(CAUSES))
         self.assertLessEqual(set(CAUSES), set(TRUTH))
