@@ -23,7 +23,7 @@ LOG_PATTERNS = ("write|WRITE", "vif|commit|TRANSACTION")
 SUBTREES = ("/local", "/local/domain/0", "/local/domain/{0}", "/local/domain/{0}/device",
             "/local/domain/0/backend/vif", r"/local/domain/\d+/backend", "/libxl")
 MASKED_KEYS = ("state", "online", "backend", "hotplug-status", "script", "params", "mac", "name")
-TIME = re.compile(r"(\d{8})[T ](\d\d:\d\d:\d\d(\.\d+)?)")
+TIME = re.compile(r"(\d{4}-?\d\d-?\d\d)[T ](\d\d:\d\d:\d\d(\.\d+)?)")
 WRITE = re.compile(r"^/| write | IN .* WRITE |^IN .* WRITE ")
 EVIDENCE = re.compile(r"/(state|online|backend|hotplug-\w+|error|shutdown) ")
 ERROR = re.compile(r'[/-]error (?:= ")?(\w[\w /.-]{8,30})')
