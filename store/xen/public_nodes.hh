@@ -93,7 +93,7 @@ inline constexpr auto kPublicNodes = std::to_array<PublicNodes>({
      "memory/dynamic-max memory/dynamic-min memory/static-max memory/target memory/videoram "
      "platform serial/ID/tty store/port store/ring-ref vm-data xenserver"},
     // Toolstacks.
-    {"/libxl/DOMID", "type", PublicForm::kWord, "pv pvh hvm"},
+    {"/libxl/DOMID", "type", PublicForm::kWord, "pv pvh hvm PV PVH HVM"},
     {"/libxl/DOMID", "dm-version", PublicForm::kWord, "qemu_xen qemu_xen_traditional"},
     {"/vm/ANY", "name", PublicForm::kVmName},
     {"/vm/ANY", "domains/DOMID", PublicForm::kLink},

@@ -125,6 +125,7 @@ void apply_backend_value(DeviceRecord& device, std::string_view key, const std::
   } else if (key == "error") {
     if (!value.empty()) add_step(device, Component::kBackend, stamp, value, true);
   } else if (key.starts_with("hotplug-")) {
+    if (key == "hotplug-status" && value == "connected") device.script_succeeded_at = stamp;
     apply_script_report(device, key, value, stamp);
   } else if (key.starts_with("physical-device") && !value.empty() && !device.state.has_disk) {
     device.state.has_disk = true;
@@ -152,7 +153,8 @@ void apply_permissions(DeviceRecord& device, const NodeRole& role, const NodeCha
 bool waits_for_script(const DeviceRecord& device, const DeviceState& state) {
   if (state.script_succeeded || state.was_connected) return false;
   if (state.backend == Xenbus::kInitialising) return device.backend_class == "vbd3";
-  if (device.script.empty() || state.backend == Xenbus::kConnected) return false;
+  if ((device.script.empty() && !device.has_udev_script) || state.backend == Xenbus::kConnected)
+    return false;
   return device.backend_class == "vif" || (device.backend_class == "vbd" && !state.has_disk);
 }
 

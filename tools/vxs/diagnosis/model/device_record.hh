@@ -78,10 +78,12 @@ struct DeviceRecord {
   bool is_linked = false;
   bool is_hotplugged = false;
   bool is_cdrom = false;
-  bool replaced_orphan = false;              ///< The backend directory already existed.
+  bool has_udev_script = false;  ///< As under xenopsd, a script runs even without a `script` node.
+  bool replaced_orphan = false;  ///< The backend directory already existed.
   std::string script, params, backend_type;  ///< The backend's `script`, `params` and `type`.
   NodePermissions frontend_permissions, frontend_state_permissions, backend_state_permissions;
-  std::optional<Stamp> connected_at;  ///< When both sides first reached Connected.
+  std::optional<Stamp> script_succeeded_at;  ///< Set even if the device was being detached.
+  std::optional<Stamp> connected_at;         ///< When both sides first reached Connected.
   std::optional<Stamp> detach_requested_at;
   std::optional<Stamp> backend_removed_at;
   DeviceState state;

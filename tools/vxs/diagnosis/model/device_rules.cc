@@ -536,6 +536,7 @@ class DeviceRules {
         }))
       return false;
     if ((state_.was_connected || closer != nullptr) && !is_closed_by_firmware()) return false;
+    if (vm_.is_start_unfinished()) return false;
     const Stamp boot = vm_.last_setup_step();
     if (!vm_.has_times || boot.is_inferred) return true;
     if (!is_open()) return cutoff_.kind != Cutoff::Kind::kAborted;
@@ -562,7 +563,7 @@ class DeviceRules {
       case Component::kToolstack:
         return toolstack_silence();
       case Component::kHotplugScript:
-        return script_silence();
+        return device_.has_udev_script ? udev_script_silence() : script_silence();
       case Component::kBackend:
         return backend_silence();
       default:
@@ -637,8 +638,7 @@ class DeviceRules {
                                 waited_us() < kSecond ? "at once" : "after " + waited),
                     hint});
     }
-    const bool is_abandoned = !vm_.guest_started_at && !device_.is_hotplugged &&
-                              vm_.toolstack != Lifecycle::Toolstack::kXenopsd;
+    const bool is_abandoned = !vm_.guest_started_at && !device_.is_hotplugged;
     if (is_abandoned && is_late && vm_.last_setup_step().seq <= steps_.back().stamp.seq) {
       // libxl would have killed the script and destroyed the domain.
       return judge(script, {Cause::kToolstackExited, kHotplugScriptTimeout + 5 * kSecond,
@@ -653,6 +653,26 @@ class DeviceRules {
          fmt::format("{} never reported on {}: it hung, or exited without writing hotplug-status",
                      script, name_),
          hint});
+  }
+
+  /// xenopsd only waits for a node, with a configurable timeout. A teardown therefore does not show
+  /// whether the script ran, failed or hung.
+  [[nodiscard]] std::optional<Finding> udev_script_silence() const {
+    const bool is_aborted = cutoff_.kind == Cutoff::Kind::kAborted;
+    std::string message = fmt::format("{} never reported on {}", script_name(), name_);
+    if (is_aborted) {
+      // The vif script notifies xenopsd, through /xapi, just before it writes hotplug-status.
+      const std::optional<Stamp>& success = device_.script_succeeded_at;
+      if (success && success->time_us - cutoff_.at.time_us < kTimeoutTolerance) return std::nullopt;
+      message += fmt::format(", and {} gave up after {}", author_or(cutoff_.at, "xenopsd"),
+                             format_elapsed(waited_us()));
+    }
+    return judge(script_name(),
+                 {Cause::kHotplugSilent, is_aborted ? 0 : kHotplugScriptTimeout, std::move(message),
+                  fmt::format("Check that udev is running and has a rule that runs {} for {} "
+                              "backends, and read {} and the system log",
+                              device_.script.empty() ? "xenopsd's script" : device_.script,
+                              device_.backend_class, toolstack_log(vm_))});
   }
 
   /// GRUB reads its disks while their frontends are only Initialised, and ignores other devices.

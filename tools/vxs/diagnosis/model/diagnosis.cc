@@ -226,6 +226,11 @@ void add_notes(Diagnosis& diagnosis) {
     diagnosis.notes.emplace_back(
         "the guest cannot write control/shutdown, so it cannot acknowledge a request to shut down "
         "or suspend");
+  if (vm.action_requested_at && vm.action_requested_at->seq < vm.cutoff.at.seq)
+    diagnosis.notes.push_back(
+        fmt::format("action-request was written (#{}), so xenopsd is to stop the VM; it writes "
+                    "that node when QEMU exits",
+                    vm.action_requested_at->seq));
   if (vm.has_expired_start)
     diagnosis.notes.push_back(
         fmt::format("older history is missing, so the changes of this VM up to #{} are unknown",

@@ -81,6 +81,12 @@ class Replayer {
     if (!has_type_) vm_.is_hvm = has_hvmloader_;
     std::erase_if(vm_.devices, [](const DeviceRecord& device) { return device.steps.empty(); });
     if (vm_.boot_loader_at) vm_.seems_restored = false;
+    // A filter can hide the removal of the mark, and a snapshot does not show its age.
+    if (vm_.start_marked_at &&
+        (vm_.is_filtered || (vm_.start_marked_at->is_inferred && vm_.guest_started_at)))
+      vm_.start_marked_at.reset();
+    for (DeviceRecord& device : vm_.devices)
+      device.has_udev_script = vm_.toolstack == Lifecycle::Toolstack::kXenopsd;
     find_teardown();
     infer_running_device_model();
     find_cutoff();
@@ -223,8 +229,8 @@ class Replayer {
       vm_.awaits_console = value.empty();
       if (!vm_.built_at && !value.empty() && !stamp.is_inferred)
         reach(vm_.boot_loader_at, stamp, "domain", "boot loader");
-    } else if (key == "action-request") {
-      vm_.toolstack = Lifecycle::Toolstack::kXenopsd;
+    } else if (key == "action-request" && !is_guest(stamp)) {
+      apply_action_request(stamp);
     } else if (key == "domain-type") {
       vm_.toolstack = Lifecycle::Toolstack::kXenopsd;
       set_type(value);
@@ -233,6 +239,19 @@ class Replayer {
     } else if (key == "image/device-model-domid" && !is_guest(stamp)) {
       vm_.device_model.domid = parse_integer<DomId>(value).value_or(0);
       reach(vm_.device_model.started_at, stamp, "QEMU", "started");
+    }
+  }
+
+  void apply_action_request(const Stamp& stamp) {
+    vm_.toolstack = Lifecycle::Toolstack::kXenopsd;
+    // A boundary can fall between the creation of the domain path and this write.
+    const bool is_new = vm_.created_at.is_inferred || vm_.is_partial
+                            ? !vm_.built_at && !vm_.name.empty()
+                            : vm_.devices.empty();
+    if (!vm_.start_completed_at && !vm_.guest_started_at && (is_new || stamp.is_inferred)) {
+      keep_first(vm_.start_marked_at, stamp);
+    } else {
+      keep_first(vm_.action_requested_at, stamp);
     }
   }
 
@@ -291,7 +310,9 @@ class Replayer {
         apply_control("", stamp);
         vm_.shutdown_permissions = {};
       }
-      if (role.key == "action-request") is_start_complete_ = true;
+      if (role.key == "action-request" && !is_guest(stamp) &&
+          (vm_.start_marked_at || !vm_.guest_started_at))
+        reach(vm_.start_completed_at, stamp, "domain", "set up");
       if (role.key == "console" && vm_.console_added_at && !is_guest(stamp))
         keep_first(vm_.teardown_at, stamp);
     }
@@ -396,6 +417,7 @@ class Replayer {
   [[nodiscard]] bool is_hotplug(const Stamp& stamp) const {
     if (vm_.domid == 0) return true;
     if (stamp.is_inferred || !vm_.built_at || vm_.awaits_migration) return false;
+    if (vm_.start_completed_at || vm_.is_start_unfinished()) return !vm_.is_start_unfinished();
     // A boundary can be in the middle of a start.
     if (vm_.guest_started_at || (vm_.created_at.is_inferred && !vm_.has_expired_start)) return true;
     const std::int64_t delay_us = stamp.time_us - vm_.last_setup_step().time_us;
@@ -451,8 +473,7 @@ class Replayer {
       // A daemon such as libvirtd also detaches devices from a guest that continues to run.
       if (vm_.has_shutdown_events && vm_.shut_down_at && detach->seq < vm_.shut_down_at->seq)
         continue;
-      const bool undoes_start =
-          !vm_.guest_started_at && !device.is_hotplugged && detach->actor == vm_.created_at.actor;
+      const bool undoes_start = !device.is_hotplugged && may_undo_start(detach->actor);
       const bool precedes_end = last && detach->actor == vm_.removed_at.value_or(*last).actor &&
                                 last->time_us - detach->time_us < kTeardownTime;
       if ((undoes_start || precedes_end) &&
@@ -461,10 +482,16 @@ class Replayer {
     }
   }
 
+  /// Whether a removal by `actor` can be the end of a failed start. libxl marks no start, but
+  /// cleans up in the same process. xenopsd also cleans up after its own restart.
+  [[nodiscard]] bool may_undo_start(const Actor& actor) const {
+    if (vm_.start_completed_at || vm_.guest_started_at) return false;
+    return vm_.is_start_unfinished() || actor == vm_.created_at.actor;
+  }
+
   /// A toolstack that runs as a daemon also destroys VMs on request, long after their start.
   [[nodiscard]] bool may_have_given_up(const Stamp& teardown) const {
-    if (is_start_complete_) return false;
-    return !vm_.built_at || vm_.is_created_by_command() ||
+    return vm_.is_start_unfinished() || !vm_.built_at || vm_.is_created_by_command() ||
            teardown.time_us - vm_.last_setup_step().time_us < kDeviceModelTimeout + kReactionTime;
   }
 
@@ -480,8 +507,8 @@ class Replayer {
       // If the domain is destroyed before its nodes are removed, the event names no process.
       const Stamp& remover =
           vm_.removed_at && teardown->seq == vm_.ended_at->seq ? *vm_.removed_at : *teardown;
-      const bool is_aborted = !vm_.guest_started_at && remover.actor == vm_.created_at.actor &&
-                              !vm_.ended_by_host_reboot && may_have_given_up(*teardown);
+      const bool is_aborted = may_undo_start(remover.actor) && !vm_.ended_by_host_reboot &&
+                              may_have_given_up(*teardown);
       vm_.cutoff = {is_aborted ? Cutoff::Kind::kAborted : Cutoff::Kind::kRemoved, *teardown};
       vm_.cutoff.at.actor = remover.actor;
     }
@@ -491,7 +518,6 @@ class Replayer {
   std::string domain_path_;
   std::vector<std::string> removed_backends_;  ///< By the current record.
   Migration identity_migration_ = Migration::kNone;
-  bool is_start_complete_ = false;  ///< xenopsd has removed `action-request`.
   bool has_type_ = false, has_hvmloader_ = false;
 };
 
@@ -521,8 +547,9 @@ Stamp Lifecycle::last_setup_step() const {
   const auto consider = [&](const Stamp& stamp) {
     if (stamp.seq > last->seq) last = &stamp;
   };
-  for (const auto* const milestone : {&built_at, &console_added_at, &device_model.started_at,
-                                      &device_model.running_at, &migrated_in_at}) {
+  for (const auto* const milestone :
+       {&built_at, &console_added_at, &device_model.started_at, &device_model.running_at,
+        &migrated_in_at, &start_completed_at}) {
     if (*milestone) consider(**milestone);
   }
   for (const DeviceRecord& device : devices) {

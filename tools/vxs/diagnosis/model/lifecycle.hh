@@ -4,8 +4,8 @@
 // libxl (libxl_create.c) starts a VM in this order: create the domain path, build and introduce the
 // domain, add the disks, add the console, start the device model, add the other devices, wait for
 // the console, unpause. It waits for each backend and hotplug script, and destroys the domain if
-// one fails. xenopsd has the same stages, but udev runs its scripts. Xenstore does not show the
-// unpause, so the first sign of a running guest is its first write.
+// one fails. xenopsd adds the devices in parallel, and udev runs its scripts. Xenstore does not
+// show the unpause, so the first sign of a running guest is its first write.
 #pragma once
 
 #include <cstdint>
@@ -85,8 +85,12 @@ struct Lifecycle {
   std::optional<Stamp> console_added_at;
   bool awaits_console = false;  ///< `console/tty` exists, and xenconsoled has not filled it in.
   DeviceModel device_model;
-  std::optional<Stamp> guest_started_at;  ///< The first recorded sign that the guest ran.
-  std::optional<Stamp> guest_agent_at;    ///< A sign that its user space ran.
+  /// xenopsd writes `action-request` when it creates a domain, and removes it after the last step
+  /// of a start, resume or incoming migration. An inferred mark may be a later request instead.
+  std::optional<Stamp> start_marked_at, start_completed_at;
+  std::optional<Stamp> action_requested_at;  ///< `action-request` was written after the start.
+  std::optional<Stamp> guest_started_at;     ///< The first recorded sign that the guest ran.
+  std::optional<Stamp> guest_agent_at;       ///< A sign that its user space ran.
   bool has_guest_kernel = false;  ///< The guest has announced a feature that boot loaders lack.
   /// The previous instance was saved, and this one shows no sign of a new boot.
   bool seems_restored = false;
@@ -133,6 +137,10 @@ struct Lifecycle {
   }
   /// Whether the guest crashed, or stopped without a request, soon after its start.
   [[nodiscard]] bool is_short_run() const;
+  /// Whether the history shows the beginning of a start by xenopsd, but not its completion.
+  [[nodiscard]] bool is_start_unfinished() const {
+    return start_marked_at && !start_marked_at->is_inferred && !start_completed_at;
+  }
   /// Whether the toolstack is known to be a command that only creates this VM.
   [[nodiscard]] bool is_created_by_command() const {
     return created_at.actor.name.starts_with("xl[");

@@ -69,6 +69,11 @@ class OperationFinder {
     }
     if (finding) start_.set_verdict(finding->verdict);
     if (!vm_.built_at || (model.started_at && !model.running_at)) return;
+    if (vm_.start_marked_at) {
+      start_.add({Phase::kCreation, Component::kToolstack, "complete the start", *vm_.built_at},
+                 vm_.start_completed_at, vm_.cutoff, finding);
+      if (!vm_.start_completed_at) return;
+    }
     const Stamp ready = vm_.last_setup_step();
     const auto crash = std::ranges::find_if(assessment.findings, [&](const Finding& candidate) {
       return vm_.has_crashed() && candidate.at.seq == vm_.shut_down_at->seq;

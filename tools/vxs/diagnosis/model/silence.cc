@@ -131,7 +131,8 @@ std::string author_or(const Stamp& stamp, std::string_view fallback) {
 }
 
 std::string toolstack_name(const Lifecycle& vm) {
-  return author_or(vm.created_at, "the toolstack");
+  return author_or(vm.created_at,
+                   vm.toolstack == Lifecycle::Toolstack::kXenopsd ? "xenopsd" : "the toolstack");
 }
 
 std::string monitor_log(const Lifecycle& vm) {

@@ -42,7 +42,7 @@ struct Silence {
 
 /// Returns the author of a change, or `fallback` if it is unknown or has no meaningful name.
 [[nodiscard]] std::string author_or(const Stamp& stamp, std::string_view fallback);
-/// Returns "xl[812]" or "the toolstack".
+/// Returns "xl[812]" or, if the process is unknown, "xenopsd" or "the toolstack".
 [[nodiscard]] std::string toolstack_name(const Lifecycle& vm);
 /// Returns the place in which the toolstack explains its failures, to follow "Read".
 [[nodiscard]] std::string toolstack_log(const Lifecycle& vm);

@@ -23,6 +23,11 @@ constexpr const char* kConsoleLog =
     "the guest's console log (xenconsoled --log=guest writes it to /var/log/xen/console) and 'xl "
     "dmesg'";
 
+/// The steps of xenopsd that can fail or hang after the build, without a trace in Xenstore.
+constexpr const char* kXenopsdSteps =
+    "storage that cannot be attached (see /var/log/SMlog), a device model that does not start, "
+    "and a PCI, USB or vGPU device that cannot be assigned";
+
 std::optional<Finding> with_headline(std::optional<Finding> finding, std::string_view running,
                                      std::string_view failed) {
   if (!finding || !finding->headline.empty()) return finding;
@@ -88,7 +93,6 @@ class VmRules {
   // The start.
 
   [[nodiscard]] bool needs_device_model() const {
-    if (vm_.toolstack == Lifecycle::Toolstack::kXenopsd) return false;  // It uses QMP instead.
     return vm_.is_hvm || std::ranges::any_of(vm_.devices, [](const DeviceRecord& device) {
              return device.is_served_by_qemu() && device.backend_domid == 0 &&
                     !device.is_hotplugged;
@@ -113,7 +117,9 @@ class VmRules {
   /// Returns the stage in which the start was at the cutoff, unless it was waiting for a device.
   [[nodiscard]] std::optional<Wait> start_wait() const {
     const bool is_unobserved = vm_.is_partial && !vm_.awaits_migration;
-    if (vm_.guest_started_at || cutoff_.kind == Cutoff::Kind::kGuestStopped || is_unobserved)
+    const bool is_marked = vm_.start_marked_at && !vm_.start_completed_at;
+    if ((vm_.guest_started_at && !is_marked) || cutoff_.kind == Cutoff::Kind::kGuestStopped ||
+        is_unobserved)
       return std::nullopt;
     const Stamp last = vm_.last_setup_step();
     if (vm_.awaits_migration)
@@ -122,6 +128,7 @@ class VmRules {
     if (!vm_.built_at && !vm_.console_added_at && vm_.devices.empty())
       return Wait{Phase::kCreation, Component::kToolstack, "build the domain", vm_.created_at};
     if (awaits_backend()) return std::nullopt;
+    if (is_marked) return Wait{Phase::kCreation, Component::kToolstack, "complete the start", last};
     const DeviceModel& model = vm_.device_model;
     if (model.started_at && !model.running_at)
       return Wait{Phase::kDeviceModel, Component::kDeviceModel, "start", *model.started_at};
@@ -149,6 +156,7 @@ class VmRules {
     if (!wait) return std::nullopt;
     if (wait->phase == Phase::kDeviceModel) return device_model_silence(*wait);
     if (wait->phase == Phase::kGuestBoot) return guest_silence(*wait);
+    if (vm_.start_marked_at && vm_.built_at) return xenopsd_silence(*wait);
     const std::string hint = "Destroy the paused domain, and read " + toolstack_log(vm_);
     if (vm_.built_at || !vm_.devices.empty()) {
       return judge(*wait, toolstack_,
@@ -163,6 +171,30 @@ class VmRules {
                                "it is still restoring a large VM",
                   "Check whether the process is still running, and read " + toolstack_log(vm_),
                   Verdict::kUnknown});
+  }
+
+  [[nodiscard]] std::optional<Finding> xenopsd_silence(const Wait& wait) const {
+    return judge(
+        wait, toolstack_,
+        {Cause::kToolstackExited, kBuildTime,
+         fmt::format("{} did not complete the start, and took no further step for {}, so it "
+                     "probably hung or exited",
+                     toolstack_, format_elapsed(cutoff_.at.time_us - wait.since.time_us)),
+         fmt::format("Check that xenopsd is running, and read {}. The usual causes are {}",
+                     toolstack_log(vm_), kXenopsdSteps),
+         vm_.is_start_unfinished() ? Verdict::kFailed : Verdict::kUnknown});
+  }
+
+  [[nodiscard]] Finding xenopsd_abort() const {
+    Finding finding = error_finding(
+        Cause::kToolstackAborted, cutoff_.at,
+        fmt::format("{} destroyed it during its start. Xenstore does not show the reason",
+                    author_or(cutoff_.at, toolstack_)),
+        fmt::format("Unless the start was cancelled, the usual causes are {}. Read {}",
+                    kXenopsdSteps, toolstack_log(vm_)));
+    finding.is_silence = true;
+    if (!vm_.is_start_unfinished()) finding.verdict = Verdict::kUnknown;
+    return finding;
   }
 
   /// Only the identity of the domain's creator shows whether the toolstack aborted the start.
@@ -230,6 +262,7 @@ class VmRules {
           "memory on the host or in the VM, and a driver domain that does not exist",
           toolstack_log(vm_));
     }
+    if (vm_.toolstack == Lifecycle::Toolstack::kXenopsd) return xenopsd_abort();
     if (wait && wait->phase == Phase::kDeviceModel) return std::nullopt;
     if (vm_.awaits_console && std::abs(delay_us - kInitTimeout) < 2 * kTimeoutTolerance) {
       return error_finding(

@@ -29,6 +29,65 @@ TEST(Advice, NamesTheLogOfXlIfStoppedDomainRemains) {
   EXPECT_THAT(vm.run().shut_down("poweroff").after(600).text(), HasSubstr("xl-web1.log"));
 }
 
+Scenario created_by_xenopsd(std::string_view type) {
+  Scenario vm;
+  vm.toolstack = "xenopsd-xc[5]";
+  vm.by(vm.toolstack).write("action-request", "poweroff").create(type);
+  return vm;
+}
+
+TEST(XenopsdStart, LastsUntilActionRequestIsRemoved) {
+  for (const char* const type : {"pv", "hvm"}) {
+    Scenario vm = created_by_xenopsd(type);
+    EXPECT_EQ(vm.result(), "in_progress waiting");
+    EXPECT_EQ(vm.add_vif().ready_vif().after(200).result(), "in_progress waiting");
+    EXPECT_EQ(vm.after(1000).result(), "failed toolstack_exited");
+    EXPECT_THAT(vm.text(), AllOf(HasSubstr("xenopsd-xc[5] did not complete"), HasSubstr("SMlog")));
+    vm.add_vbd().ready_vbd().after(200).by(vm.toolstack).remove("action-request");
+    EXPECT_EQ(vm.after(110).diagnose().phase, Phase::kGuestBoot);
+    EXPECT_EQ(vm.result(), "in_progress waiting");
+    EXPECT_FALSE(vm.diagnose().vm.devices.back().is_hotplugged);
+  }
+}
+
+TEST(XenopsdStart, FailsWithAnyEarlierTeardown) {
+  for (const char* const remover : {"xenopsd-xc[5]", "xenopsd-xc[6]"}) {
+    for (const int seconds : {0, 1200}) {
+      Scenario vm = created_by_xenopsd("hvm");
+      vm.add_vif().ready_vif().after(seconds).toolstack = remover;
+      EXPECT_EQ(vm.destroy().result(), "failed toolstack_aborted");
+      EXPECT_THAT(vm.text(), HasSubstr(remover));
+    }
+  }
+}
+
+TEST(XenopsdStart, IsNotReopenedByLaterChanges) {
+  Scenario vm = created_by_xenopsd("hvm");
+  vm.add_vif().ready_vif().by(vm.toolstack).remove("action-request");
+  EXPECT_EQ(vm.after(1).remove_device("vif/0", "vif/5/0").after(600).result(), "healthy");
+  EXPECT_EQ(vm.by(vm.toolstack).write("action-request", "poweroff").after(600).result(), "healthy");
+  EXPECT_THAT(vm.diagnose().notes, testing::Contains(HasSubstr("QEMU exits")));
+}
+
+TEST(XenopsdStart, DeviceOfPausedVmIsHotplugged) {
+  Scenario vm = created_by_xenopsd("pv");
+  vm.after(1).remove("action-request").add_vif();
+  EXPECT_TRUE(vm.diagnose().vm.devices.back().is_hotplugged);
+}
+
+TEST(XenopsdStart, BlkbackWaitsForScriptThatNoNodeNames) {
+  Scenario vm = created_by_xenopsd("pv");
+  vm.add_device("vbd", 51712, "vbd").backend_state("2", "vbd/5/51712");
+  EXPECT_EQ(vm.after(300).destroy().result(), "failed xvda hotplug_silent");
+  EXPECT_THAT(vm.text(), AllOf(HasSubstr("never reported"), HasSubstr("udev")));
+}
+
+TEST(XenopsdStart, ScriptThatReportsJustAfterTeardownIsNotBlamed) {
+  Scenario vm = created_by_xenopsd("pv");
+  vm.add_vif().backend_state("2").after(1).request_detach("vif/5/0").hotplug("connected");
+  EXPECT_EQ(vm.destroy().result(), "failed toolstack_aborted");
+}
+
 TEST(FailedStart, LongBuildIsNeverCalledFailure) {
   Scenario vm;
   EXPECT_EQ(vm.write("name", "web1").after(60).result(), "in_progress waiting");
