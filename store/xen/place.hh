@@ -21,8 +21,10 @@ enum class Area : std::uint8_t {
   kDomain,
   kLibxl,
   kXenops,
+  kXenopsTasks,
   kVm,
   kXapi,
+  kXapiHotplug,
   kDeviceModel,
   kVchan,
   kBackends,
@@ -50,6 +52,7 @@ inline constexpr auto kVmDirectories = std::to_array<VmDirectory>({
     {Area::kNone, "/local/domain/", Naming::kDomid, Area::kDomain},
     {Area::kNone, "/libxl/", Naming::kDomid, Area::kLibxl},
     {Area::kNone, "/xenops/domain/", Naming::kDomid, Area::kXenops},
+    {Area::kNone, "/xenops/tasks/", Naming::kDomid, Area::kXenopsTasks},
     {Area::kNone, "/local/logconsole/", Naming::kDomid, Area::kOther},
     {Area::kNone, "/vm/", Naming::kUuid, Area::kVm},
     {Area::kNone, "/xapi/", Naming::kDomid, Area::kOther},
@@ -59,7 +62,7 @@ inline constexpr auto kVmDirectories = std::to_array<VmDirectory>({
     {Area::kDomain, "/backend/", Naming::kClassAndDomid, Area::kBackends},
     {Area::kDomain, "/error/backend/", Naming::kClassAndDomid, Area::kBackendErrors},
     {Area::kVm, "/domains/", Naming::kDomid, Area::kOther},
-    {Area::kXapi, "/hotplug/", Naming::kDomid, Area::kOther},
+    {Area::kXapi, "/hotplug/", Naming::kDomid, Area::kXapiHotplug},
 });
 
 /// The kind of a device's directory.
@@ -69,14 +72,14 @@ enum class Side : std::uint8_t {
   kBackend,
   kFrontendError,  ///< Linux reports an error in the node `error` of this directory.
   kBackendError,
-  kToolstack,  ///< The toolstack's private copy.
+  kToolstack,  ///< The toolstack's own data, which no driver uses for the handshake.
   kConsole,    ///< The frontend of the primary console, which has no handshake.
 };
 
 /// A directory that exists once for each device: the path of `parent`, `prefix`, the class unless
 /// the parent's path has it, and the ID.
 struct DeviceDirectory {
-  Area parent;  ///< Must be named after a domid.
+  Area parent;  ///< Must be named after a domid, unless `side` is kToolstack.
   std::string_view prefix;
   Side side;
 };
@@ -87,6 +90,10 @@ inline constexpr auto kDeviceDirectories = std::to_array<DeviceDirectory>({
     {Area::kBackendErrors, "/", Side::kBackendError},
     {Area::kLibxl, "/device/", Side::kToolstack},
     {Area::kXenops, "/device/", Side::kToolstack},
+    {Area::kXenopsTasks, "/", Side::kToolstack},
+    {Area::kXapi, "/private/", Side::kToolstack},
+    {Area::kXapiHotplug, "/", Side::kToolstack},
+    {Area::kDomain, "/xenserver/device/", Side::kToolstack},
 });
 
 /// The views point into the parsed path.

@@ -39,7 +39,7 @@ inline constexpr std::string_view kPublicDevices =
     "/local/domain/DOMID/device/CLASS/ID /local/domain/DOMID/backend/CLASS/DOMID/ID "
     "/local/domain/DOMID/console /libxl/DOMID/device/CLASS/ID /xenops/domain/DOMID/device/CLASS/ID "
     "/xapi/ANY/private/CLASS/ID /xapi/ANY/hotplug/DOMID/CLASS/ID /xapi/DOMID/private/CLASS/ID "
-    "/xapi/DOMID/hotplug/CLASS/ID";
+    "/xapi/DOMID/hotplug/CLASS/ID /local/domain/DOMID/xenserver/device/CLASS/ID";
 
 inline constexpr auto kPublicNodes = std::to_array<PublicNodes>({
     // Devices.
@@ -100,6 +100,7 @@ inline constexpr auto kPublicNodes = std::to_array<PublicNodes>({
     {"/vm/ANY",
      "uuid final-uuid origin-uuid domains/DOMID/create-time image/cmdline image/kernel "
      "image/ostype image/ramdisk memory pool_name rtc/timeoffset start_time"},
+    {"/xenops/tasks/DOMID /xenops/tasks/DOMID/CLASS/ID", "cancel shutdown"},
     {"/local", "logconsole/DOMID"},
     {"/tool", "xenstored/domid", PublicForm::kDomid},
 });

@@ -32,7 +32,8 @@ struct PlacedChange {
   }
   [[nodiscard]] bool is_in_device() const { return place.side != xen::Side::kNone; }
   [[nodiscard]] bool is_in(const xen::Place& device) const {
-    return is_in_device() && place.domid == device.domid &&
+    // xenopsd's private directory is named only after the VM's UUID.
+    return is_in_device() && (!place.domid || place.domid == device.domid) &&
            place.device_class == device.device_class && place.device == device.device;
   }
 };
@@ -102,8 +103,10 @@ std::optional<XenOperation> match_devices(PlacedChanges changes, ChangeKind kind
   constexpr std::size_t kMaxListed = 3;
   std::vector<xen::Place> devices;
   for (const PlacedChange& each : changes) {
-    if (each.change->kind != kind || !each.is_in_device() || !each.place.key.empty()) continue;
-    // libxl's copy does not make a device, but may be all that remains of one.
+    if (each.change->kind != kind || !each.is_in_device() || !each.place.domid ||
+        !each.place.key.empty())
+      continue;
+    // The toolstack's copy does not make a device, but may be all that remains of one.
     const bool is_cleanup = kind == ChangeKind::kRemove && changes.size() > 1;
     if (each.place.side == xen::Side::kToolstack && !is_cleanup) continue;
     if (std::ranges::any_of(devices, [&](const xen::Place& seen) { return each.is_in(seen); }))
@@ -198,6 +201,23 @@ std::optional<XenOperation> match_settings(PlacedChanges changes) {
   return std::nullopt;
 }
 
+/// Matches the move of a directory to another UUID, which xenopsd performs during a migration.
+std::optional<XenOperation> match_uuid_change(PlacedChanges changes) {
+  const PlacedChange& removal = changes.front();
+  const std::string_view uuid = changes.back().place.uuid;
+  if (removal.change->kind != ChangeKind::kRemove || removal.place.uuid.empty() ||
+      !removal.place.subpath.empty() || removal.place.domid || uuid.empty() ||
+      uuid == removal.place.uuid)
+    return std::nullopt;
+  std::optional<DomId> domid;
+  for (const PlacedChange& each : changes.subspan(1)) {
+    if (!each.sets_value() || each.place.uuid != uuid) return std::nullopt;
+    if (each.place.domid) domid = each.place.domid;
+  }
+  if (!domid) return std::nullopt;
+  return XenOperation{*domid, "change UUID", "of"};
+}
+
 /// A single change is more informative than the name of an operation.
 bool has_several_explicit(std::span<const FormattedChange> changes) {
   return std::ranges::count(changes, false, &FormattedChange::implicit) > 1;
@@ -229,7 +249,7 @@ std::optional<XenOperation> match_toolstack_operation(std::span<const FormattedC
   if (auto found = match_devices(placed, ChangeKind::kCreate)) return found;
   if (auto found = match_domain(placed, ChangeKind::kRemove, actor)) return found;
   if (!is_single) {
-    for (const auto match : {match_unplug, match_medium, match_settings}) {
+    for (const auto match : {match_unplug, match_medium, match_settings, match_uuid_change}) {
       if (auto found = match(placed)) return found;
     }
   }

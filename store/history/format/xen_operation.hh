@@ -1,5 +1,6 @@
 // Recognises the operations of toolstacks and drivers, such as adding a device, from the nodes that
-// one commit changes. The patterns follow the transactions of libxl and Linux in tests/recordings.
+// one commit changes. The patterns follow the transactions of libxl, xenopsd and Linux in
+// tests/recordings.
 #pragma once
 
 #include <optional>

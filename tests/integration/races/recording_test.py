@@ -137,6 +137,17 @@ class RecordingTest(HistoryTest):
                       if len(entry["paths"]) > 1}
         self.assertEqual(verbs, set("create build add set change rename unplug force-unplug remove".split()))
 
+    def test_every_transaction_of_xenopsd_has_a_name(self):
+        """Version 0.3.0 recorded this history, and its subjects only count the nodes."""
+        self.load("xenopsd")
+        names = {entry["description"] for entry in self.vxs("log", "--transactions", "--by", "xenopsd-xc")
+                 if len(entry.get("paths", [])) > 1}
+        self.assertEqual(names, {"create", "build", "add vif0", "add xvda", "remove vif0", "remove xvda"})
+        self.assertIn("xenopsd-xc: add xvda to notap (dom8)", self.screen("show", "675"))
+        paths = " ".join(path for entry in self.vxs("log", "dom5", "vif0") for path in entry.get("paths", []))
+        self.assertIn("/hotplug/5/vif/0/vif-ifindex", paths)
+        self.assertIn("/xenops/tasks/5/vif/0/cancel", paths)
+
     def test_documents_show_real_output(self):
         def rerun(sample):
             self.load("sample")

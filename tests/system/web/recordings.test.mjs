@@ -164,6 +164,16 @@ testRecording(
 );
 
 testRecording(
+  'a start by xenopsd names the script that never reported',
+  'vxenstored/xenopsd.fast-export',
+  async ({ see, show }) => {
+    await show('timeline?vm=noudev');
+    await see('.finding.failed h3', /never reported on vif0/);
+    await see('.waterfall[open]', /complete the start/);
+  },
+);
+
+testRecording(
   'a driver domain links to the VMs that depend on it',
   'vxenstored/driver-domain.fast-export',
   async ({ see, show }) => {

@@ -7,6 +7,7 @@
 #include "protocol/escape.hh"
 #include "store/base/result.hh"
 #include "store/base/text.hh"
+#include "store/history/format/change_description.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
@@ -25,6 +26,25 @@ void add_side(Json& json, const std::string& prefix, const std::optional<std::st
               const std::vector<protocol::PermEntry>& perms) {
   add_bytes(json, prefix + "value", value);
   json[prefix + "permissions"] = value ? Json(display_permissions(perms)) : Json();
+}
+
+/// Names an operation on xenopsd's directories, whose nodes version 0.3.0 only counted.
+std::optional<std::string> name_xenopsd_operation(const reader::HistoryCommit& commit,
+                                                  reader::VmLabels& labels) {
+  const auto has_uuid = [](const store::RequestTrailer& request) {
+    return !xen::parse(request.path).uuid.empty();
+  };
+  if (!commit.message.transaction || commit.record_range() ||
+      std::ranges::none_of(commit.message.requests, has_uuid))
+    return std::nullopt;
+  const reader::CommitView view(commit);
+  const store::MessageParts& parts = view.parts();
+  const store::XenOperation operation = store::describe_changes(parts.changes, parts).operation;
+  // The operations on a whole VM have always had names.
+  if (operation.preposition.empty()) return std::nullopt;
+  if (change_subject(commit).find(operation.text) != std::string_view::npos) return std::nullopt;
+  return fmt::format("{}: {} {} {}", store::format_actor(parts), operation.text,
+                     operation.preposition, labels.label(commit, operation.domid));
 }
 
 }  // namespace
@@ -49,6 +69,9 @@ std::string_view change_subject(const reader::HistoryCommit& commit) {
 
 std::string display_subject(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
   const std::string_view stored = change_subject(commit);
+  const std::size_t prefix_size = commit.is_failed_transaction() ? stored.find(": ") + 2 : 0;
+  if (const auto operation = name_xenopsd_operation(commit, labels))
+    return std::string(stored.substr(0, prefix_size)) + *operation;
   const auto& requests = commit.message.requests;
   const bool lacks_requests = commit.is_failed_transaction() && requests.empty();
   // Version 0.3.0 named a stray write after the domain or device whose directory it recreated.
@@ -65,7 +88,6 @@ std::string display_subject(const reader::HistoryCommit& commit, reader::VmLabel
       stored.find('/') == std::string_view::npos;
   if (!lacks_requests && !is_stray_write) return std::string(stored);
   const EntrySummary summary = summarise_entry(commit, labels);
-  const std::size_t prefix_size = commit.is_failed_transaction() ? stored.find(": ") + 2 : 0;
   return fmt::format("{}{}: {}", stored.substr(0, prefix_size), summary.author, summary.with_vm());
 }
 

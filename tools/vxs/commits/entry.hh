@@ -30,7 +30,7 @@ namespace vxs::tools {
 [[nodiscard]] std::string short_commit_id(const reader::HistoryCommit& commit);
 /// Returns the subject, without the prefix "merge transaction 7: " of a merge.
 [[nodiscard]] std::string_view change_subject(const reader::HistoryCommit& commit);
-/// Like change_subject(), but replaces a stored subject that does not name the write.
+/// Like change_subject(), but replaces a stored subject that does not name the write or operation.
 [[nodiscard]] std::string display_subject(const reader::HistoryCommit& commit,
                                           reader::VmLabels& labels);
 

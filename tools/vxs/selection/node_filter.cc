@@ -133,7 +133,7 @@ bool NodeFilter::is_in_vm(std::string_view path, Seq seq) const {
 bool NodeFilter::Vm::is_in_device(std::string_view path) const {
   if (device.empty() || pattern_selects(pattern, path)) return true;
   const xen::Place node = xen::parse(path);
-  return node.side != xen::Side::kNone && node.domid == instance.domid &&
+  return node.side != xen::Side::kNone && node.domid.value_or(instance.domid) == instance.domid &&
          xen::match_device(device, instance.domid, node.device_class, node.device) !=
              xen::DeviceMatch::kNone;
 }

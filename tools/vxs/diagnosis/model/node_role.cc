@@ -57,6 +57,7 @@ NodeRole classify_device(NodeRole role, const xen::Place& place) noexcept {
 
 NodeRole classify_in_domain(const NodeRole& role, const xen::Place& place,
                             std::string_view key) noexcept {
+  if (place.side == xen::Side::kToolstack) return {};
   if (!place.device_class.empty() && place.side != xen::Side::kConsole)
     return classify_device(role, place);
   if (key.starts_with("data/") || key.starts_with("attr/"))

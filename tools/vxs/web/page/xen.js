@@ -23,7 +23,10 @@ function diskName(id) {
 }
 
 const devicePaths = tables.deviceDirectories.map((directory) => {
-  const pattern = directory.replace(/DOMID/g, '\\d+').replace(/CLASS|ID/g, '([^/]+)');
+  const pattern = directory
+    .replace(/DOMID/g, '\\d+')
+    .replace('UUID', '[^/]+')
+    .replace(/CLASS|ID/g, '([^/]+)');
   return new RegExp(`^${pattern}(?:/(.*))?$`);
 });
 
