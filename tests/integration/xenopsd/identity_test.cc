@@ -87,6 +87,25 @@ TEST(XenopsdIdentity, LifeCycleShowsNoFailure) {
   EXPECT_THAT(why(host, kWeb.uuid), StartsWith("web1 (dom4) shut down; all devices had connected"));
 }
 
+TEST(XenopsdIdentity, EveryKindOfStartEndsWithActionRequestAndHasNamedOperations) {
+  Host host;
+  Xenopsd& xenopsd = host.xenopsd();
+  int starts = 0;
+  xenopsd.recorder().before_exchange = [&](const std::string& request) {
+    if (!request.starts_with("RM ") || !request.ends_with("/action-request")) return;
+    EXPECT_THAT(why(host, fmt::format("dom{}", ++starts), 4), HasSubstr("is starting"));
+  };
+  xenopsd.start(kWeb);
+  xenopsd.reboot(kWeb);
+  xenopsd.suspend(kWeb);
+  xenopsd.resume(kWeb);
+  xenopsd.migrate(kWeb, xenopsd);
+  EXPECT_EQ(starts, 4);
+  EXPECT_THAT(run_on(host, {"log", "--transactions", "--by", "xenopsd_test"}).out,
+              AllOf(HasSubstr("add vif0 to web1 (dom4)"), HasSubstr("change UUID of web1 (dom4)"),
+                    Not(HasSubstr(" nodes"))));
+}
+
 // The parameter selects whether the daemon is down during each change of handle.
 class XenopsdMigration : public testing::TestWithParam<bool> {
  protected:

@@ -54,8 +54,13 @@ void Backends::update(const std::string& backend) {
     step_backend(kernel_, device);
     return;
   }
-  if (kernel_.read(backend + "/state").value_or("6") != "6") kernel_.write(backend + "/state", "6");
+  const bool is_vif = device.kind == "vif";
+  if (kernel_.read(backend + "/state").value_or("6") != "6") {
+    if (is_vif) kernel_.write(backend + "/state", "5");
+    kernel_.write(backend + "/state", "6");
+  }
   kernel_.unwatch(device.frontend + "/state", backend);
+  if (is_vif) kernel_.rm(backend + "/hotplug-status");
   run_script(device, false);
   devices_.erase(backend);
 }
@@ -87,7 +92,16 @@ void Backends::run_script(const support::Device& device, bool is_add) {
       scripts_.write(device.backend + "/physical-device", "fe:0");
   }
   scripts_.write(hotplug + "/hotplug", "online");
-  scripts_.write(status, "connected");
+  if (is_vif) {
+    unwritten_statuses_.push_back(status);
+  } else {
+    scripts_.write(status, "connected");
+  }
+}
+
+void Backends::finish_scripts() {
+  for (const std::string& status : unwritten_statuses_) scripts_.write(status, "connected");
+  unwritten_statuses_.clear();
 }
 
 }  // namespace vxs::xenopsd

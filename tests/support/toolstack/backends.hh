@@ -4,6 +4,7 @@
 
 #include <map>
 #include <string>
+#include <vector>
 
 #include "tests/support/toolstack/drivers.hh"
 #include "tests/support/toolstack/recorder.hh"
@@ -16,6 +17,8 @@ class Backends {
 
   /// Handles the kernel's watch events. Returns false if there were none.
   bool run();
+  /// Lets the vif scripts write `hotplug-status`. xenopsd does not wait for this last step.
+  void finish_scripts();
 
  private:
   void probe(const std::string& backend);
@@ -24,6 +27,7 @@ class Backends {
 
   Client kernel_, scripts_;
   std::map<std::string, support::Device> devices_;  ///< By the backend's path, relative to dom0.
+  std::vector<std::string> unwritten_statuses_;
 };
 
 }  // namespace vxs::xenopsd

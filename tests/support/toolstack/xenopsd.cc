@@ -94,9 +94,14 @@ Xenopsd::Xenopsd(support::FakeMachine& machine, support::FrameClient& socket,
 void Xenopsd::start(const Vm& vm) {
   create(vm);
   build(vm);
+  // The devices are plugged in parallel. The disk comes later, because it waits for its storage.
+  const Device vif = add_vif(vm);
   plug_vbd(vm);
-  plug_vif(vm);
-  finish_start(vm);
+  wait_for_plug(vif);
+  start_device_model(vm);
+  complete_start(vm);
+  backends_.finish_scripts();
+  unpause(vm);
 }
 
 void Xenopsd::reboot(const Vm& vm) {
@@ -161,7 +166,9 @@ void Xenopsd::migrate(const Vm& vm, Xenopsd& destination,
   destination.xs_.rm(fmt::format("/vm/{}/final-uuid", incoming.uuid));
   destination.move_trees(incoming.uuid, vm.uuid);
   destination.plug_vbd(vm);  // VM_restore_devices
-  destination.finish_start(vm);
+  destination.start_device_model(vm);
+  destination.unpause(vm);
+  destination.complete_start(vm);
   reach(Stage::kRunning);
 
   tear_down(outgoing);
@@ -322,11 +329,12 @@ void Xenopsd::build(const Vm& vm) {
   settle();
 }
 
-// VBD.set_active, VBD.activate and Device.Vbd.add.
+// VBD.set_active, VBD.attach, VBD.activate and Device.Vbd.add.
 void Xenopsd::plug_vbd(const Vm& vm) {
   const Device device{domid_of(vm.uuid), "vbd", kDiskId};
   const std::string domid = std::to_string(device.domid), vdi = R"(["VDI","sr/root"])";
   xs_.write(fmt::format("/vm/{}/devices/vbd/xvda", vm.uuid), "1");
+  xs_.write(fmt::format("/xapi/{}/private/vdis/xvda", vm.uuid), R"({"attach_info":{}})");
   add_device(
       device,
       {{"frontend-id", domid},
@@ -339,12 +347,13 @@ void Xenopsd::plug_vbd(const Vm& vm) {
        {"params", "/dev/sm/backend/sr/root"}},
       {{"backend-id", "0"}, {"state", "1"}, {"virtual-device", kDiskId}, {"device-type", "disk"}},
       {{"dp-id", "vbd/" + domid + "/xvda"}, {"vdi-id", vdi}, {"vbd-id", "xvda"}}, {});
+  wait_for_plug(device);
   xs_.write(device.backend() + "/vdi", vdi);
 }
 
 // VIF.set_active, VIF.plug_exn and Device.Vif.add.
-void Xenopsd::plug_vif(const Vm& vm) {
-  const Device device{domid_of(vm.uuid), "vif", "0"};
+Xenopsd::Device Xenopsd::add_vif(const Vm& vm) {
+  Device device{domid_of(vm.uuid), "vif", "0"};
   xs_.write(fmt::format("/vm/{}/devices/vif/0", vm.uuid), "1");
   add_device(device,
              {{"frontend-id", std::to_string(device.domid)},
@@ -373,9 +382,10 @@ void Xenopsd::plug_vif(const Vm& vm) {
               {"static-ip-setting/error-msg", ""},
               {"static-ip-setting/enabled", "0"},
               {"static-ip-setting/enabled6", "0"}});
+  return device;
 }
 
-// Device.Generic.add_device and Hotplug.wait_for_plug.
+// Device.Generic.add_device.
 void Xenopsd::add_device(const Device& device, const Client::Nodes& backend,
                          const Client::Nodes& frontend, const Client::Nodes& private_nodes,
                          const Client::Nodes& xenserver) {
@@ -400,13 +410,17 @@ void Xenopsd::add_device(const Device& device, const Client::Nodes& backend,
     xs_.mkdir(device.in_domain("xenserver/device"), fmt::format("n{}", device.domid));
     xs_.write_below(device.in_domain("xenserver/device"), xenserver);
   });
+}
+
+// Hotplug.wait_for_plug.
+void Xenopsd::wait_for_plug(const Device& device) {
   const std::string error_path = device.backend() + "/hotplug-error";
   wait_cancellably(device.task(), {{.path = hotplug_node(device)}, {.path = error_path}});
   if (const auto error = xs_.read(error_path)) throw std::runtime_error(*error);
 }
 
-// VM_create_device_model (scripts/qemu-wrapper), VM_set_domain_action_request and VM_unpause.
-void Xenopsd::finish_start(const Vm& vm) {
+// VM_create_device_model (scripts/qemu-wrapper).
+void Xenopsd::start_device_model(const Vm& vm) {
   const std::uint32_t domid = domid_of(vm.uuid);
   const std::string home = domain_path(domid), pid = std::to_string(4000 + domid);
   qemu_wrapper_.read(home + "/vm-data/mmio-hole-size");
@@ -414,7 +428,17 @@ void Xenopsd::finish_start(const Vm& vm) {
       home, {{"hvmloader/allow-memory-relocate", "0"}, {"platform/device-model", "qemu_xen"}});
   qemu_wrapper_.write(fmt::format("/libxl/{}/dm-version", domid), "qemu_xen");
   qemu_wrapper_.write_below(home, {{"qemu-pid", pid}, {"image/device-model-pid", pid}});
-  xs_.rm(home + "/action-request");
+}
+
+// VM_set_domain_action_request. Until now, a restart of xenopsd would destroy the domain.
+void Xenopsd::complete_start(const Vm& vm) {
+  xs_.rm(domain_path(domid_of(vm.uuid)) + "/action-request");
+  settle();
+}
+
+// VM_unpause.
+void Xenopsd::unpause(const Vm& vm) {
+  const std::uint32_t domid = domid_of(vm.uuid);
   settle();
   guests_.try_emplace(domid, recorder_, domid);
   settle();
@@ -566,7 +590,8 @@ void Xenopsd::remove(const Vm& vm) {
 Vm Xenopsd::prepare_to_receive(const Vm& vm) {
   const Vm incoming = with_temporary_uuid(vm, '1');
   create(incoming, vm.uuid);
-  plug_vif(incoming);
+  wait_for_plug(add_vif(incoming));
+  backends_.finish_scripts();
   settle();
   return incoming;
 }

@@ -89,10 +89,13 @@ class Xenopsd {
   void create(const Vm& vm, const std::string& final_uuid = {});
   void build(const Vm& vm);
   void plug_vbd(const Vm& vm);
-  void plug_vif(const Vm& vm);
+  Device add_vif(const Vm& vm);
   void add_device(const Device& device, const Client::Nodes& backend, const Client::Nodes& frontend,
                   const Client::Nodes& private_nodes, const Client::Nodes& xenserver);
-  void finish_start(const Vm& vm);
+  void wait_for_plug(const Device& device);
+  void start_device_model(const Vm& vm);
+  void complete_start(const Vm& vm);
+  void unpause(const Vm& vm);
   void read_state(const Vm& vm);
 
   void request_shutdown(const Vm& vm, const std::string& reason);
