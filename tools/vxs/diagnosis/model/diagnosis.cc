@@ -244,6 +244,11 @@ void add_notes(Diagnosis& diagnosis) {
     diagnosis.notes.emplace_back(
         "this domain has ended since, so its domid, name and log files may now belong to another "
         "VM");
+  if (vm.action_requested_at && vm.action_requested_at->seq < vm.cutoff.at.seq)
+    diagnosis.notes.push_back(
+        fmt::format("action-request was written (#{}), so xenopsd is to stop the VM; it writes "
+                    "that node when QEMU exits",
+                    vm.action_requested_at->seq));
   if (vm.has_expired_start)
     diagnosis.notes.push_back(
         fmt::format("older history is missing, so the changes of this VM up to #{} are unknown",
