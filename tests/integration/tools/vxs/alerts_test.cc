@@ -384,8 +384,11 @@ TEST(WatchEventProblems, AdviceDependsOnWatcher) {
   EXPECT_THAT(client.advice, HasSubstr("Restart that client"));
   EXPECT_THAT(problem(events_missed_at(kNowUs, "dom0 connection 1")).advice,
               HasSubstr("Re-attach"));
-  EXPECT_THAT(problem(events_missed_at(kNowUs, "dom4", 4)).advice,
-              HasSubstr("'vxs quota 4', raise"));
+  HealthSnapshot guest = events_missed_at(kNowUs, "dom4", 4);
+  EXPECT_THAT(problem(guest).advice, HasSubstr("quota. Raise")) << "the domain has gone";
+  guest.over_quota_domains.emplace_back().domid = 4;
+  guest.over_quota_domains.back().exceeded_resources.emplace_back();
+  EXPECT_THAT(problem(guest).advice, HasSubstr("'vxs quota 4', raise"));
 
   const auto flood = problem(flooded_at(kNowUs));
   EXPECT_FALSE(flood.is_critical());
