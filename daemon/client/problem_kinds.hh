@@ -47,6 +47,7 @@ inline constexpr std::array kProblemKinds{
     ProblemKind{"etcd-alarm", Severity::kCritical},
     ProblemKind{"guest-rings-unserved", Severity::kWarning},
     ProblemKind{"ring-slots-low", Severity::kWarning},
+    ProblemKind{"zombie-domains", Severity::kWarning},
     ProblemKind{"event-flood", Severity::kWarning},
     ProblemKind{"journal-disk-low", Severity::kWarning},
     ProblemKind{"journal-nearly-full", Severity::kWarning},

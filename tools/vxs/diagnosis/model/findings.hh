@@ -78,6 +78,8 @@ enum class Cause : std::uint8_t {
   kDisconnected,     ///< A connected device was closed, withdrawn or disabled.
   kUnplugRefused,    ///< The guest refused to release the device.
   kUnplugTimeout,    ///< A driver did not close the device in time.
+  kNodesRemoved,     ///< The domain path was removed, but the domain was not released.
+  kDiskShared,       ///< Another live domain can write to the same disk.
   kShutdownIgnored,  ///< The guest did not acknowledge a request in `control/shutdown`.
   kShutdownStalled,  ///< The guest acknowledged the request but is still running.
 };
