@@ -118,6 +118,7 @@ vxs_library(vxs_server
     server/lifecycle/identity_checker.cc
     server/lifecycle/lifecycle.cc
     server/lifecycle/node_cleaner.cc
+    server/lifecycle/zombie_tracker.cc
     server/control/control.cc
     server/control/control_check.cc
     server/control/control_clients.cc

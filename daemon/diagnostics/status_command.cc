@@ -93,6 +93,15 @@ void add_unserved_ring_status(const RingServer& rings, const Lifecycle& lifecycl
   status.unserved_rings_cause = first_outage->cause;
 }
 
+/// Sets no field if Xen cannot be queried, which `vxs status` reports.
+void add_zombies(Lifecycle& lifecycle, client::Status& status) {
+  const auto zombies = lifecycle.find_zombies();
+  if (!zombies) return;
+  client::DomainList& list = status.zombie_domains.emplace();
+  for (const Zombie& zombie : *zombies) list.domids.push_back(zombie.domid);
+  if (!zombies->empty()) status.zombie_domains_time = client::Timestamp{zombies->front().since_us};
+}
+
 /// Socket clients can occupy the same connection slots as rings.
 void add_ring_slots(const SessionArea& area, client::Status& status) {
   const std::uint32_t free_below_limit =
@@ -151,6 +160,7 @@ ControlResult handle_status_command(const StatusSources& sources, ControlArgs ar
     add_unserved_ring_status(*sources.rings, server.lifecycle(), sources.domains, status);
     status.disabled_guests = client::DomainList{server.lifecycle().disabled_guests()};
     add_ring_slots(sources.session_area, status);
+    add_zombies(server.lifecycle(), status);
   }
   if (sources.history != nullptr) sources.history->publish_for_reader();
   add_history_status(sources, server.journal().last_seq(), status);

@@ -330,6 +330,20 @@ HypervisorResult<std::vector<DomainInfo>> DomainList::find_all(
   return domains;
 }
 
+HypervisorResult<std::vector<DomId>> DomainList::find_dying() const {
+  std::vector<DomId> domids;
+  const std::optional<std::uint32_t> version = hypercalls_->sysctl_version;
+  if (!version) return domids;
+  for (DomId first = 0;;) {
+    const auto records = VXS_TRY(hypercalls_->list(*version, first, kDomainsPerCall));
+    for (const DomainRecord& record : records) {
+      if ((record.flags & kDying) != 0) domids.push_back(record.domid);
+    }
+    if (records.size() < kDomainsPerCall) return domids;
+    first = static_cast<DomId>(records.back().domid + 1);
+  }
+}
+
 HypervisorResult<std::optional<EventChannel>> DomainList::event_channel(Port local) const {
   const auto status = VXS_TRY(hypercalls_->status(local));
   EventChannel channel{.local = local};

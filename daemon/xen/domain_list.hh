@@ -52,6 +52,8 @@ class DomainList {
   /// available, because the other operations cannot enumerate domains. Errors: an errno.
   [[nodiscard]] HypervisorResult<std::vector<DomainInfo>> find_all(
       std::span<const DomId> domids) const;
+  /// See Hypervisor::dying_domains().
+  [[nodiscard]] HypervisorResult<std::vector<DomId>> find_dying() const;
   /// Returns nullopt if the port is closed or of a kind that EventChannel does not describe.
   /// Errors: an errno; EINVAL if the port is out of range.
   [[nodiscard]] HypervisorResult<std::optional<EventChannel>> event_channel(Port local) const;

@@ -63,6 +63,9 @@ class XenHypervisor final : public Hypervisor {
   [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> domain(DomId domid) override;
   [[nodiscard]] HypervisorResult<std::vector<DomainInfo>> domains(
       std::span<const DomId> domids) override;
+  [[nodiscard]] HypervisorResult<std::vector<DomId>> dying_domains() override {
+    return list_.find_dying();
+  }
 
  private:
   struct CloseEvents {

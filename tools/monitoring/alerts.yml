@@ -193,6 +193,16 @@ groups:
             Without a free slot, no domain can be started. `vxs status` shows the usage. Shut down
             or migrate domains, or close idle clients.
 
+      - alert: XenstoreZombieDomains
+        expr: vxenstored_problem{problem="zombie-domains"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Xen on {{ $labels.instance }} still lists domains that were released
+          description: >-
+            A process, a backend or another guest probably maps their memory. `vxs status` lists
+            the domains.
+
       - alert: XenstoreEventFlood
         expr: vxenstored_problem{problem="event-flood"} == 1
         labels: {severity: warning}

@@ -556,7 +556,11 @@ Result<void, ErrorCode> Lifecycle::remove_domain(DomId domid, Completes complete
   // The history can attribute records to the domain only until its removal.
   if (connection != nullptr && !journal_.failing()) connections_.abandon_transactions(*connection);
   const bool was_introduced = domain.introduced;
+  const auto dead = dead_domains_.find(domid);
+  const bool is_destroyed = dead != dead_domains_.end() && dead->second == kReasonDestroyed;
+  const auto live_handle = is_destroyed ? std::nullopt : std::optional(domain.handle);
   VXS_TRY(recorder_.record(store::DomainRemoved{.domid = domid}, completes));
+  zombies_.note_release(domid, live_handle);
   crashes_.run(domid, Work::kServing, [&] {
     rings_.detach(domid);
     if (connection != nullptr) connections_.remove(*connection);

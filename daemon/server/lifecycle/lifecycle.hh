@@ -29,6 +29,7 @@
 #include "daemon/server/execution/state_recorder.hh"
 #include "daemon/server/lifecycle/identity_checker.hh"
 #include "daemon/server/lifecycle/node_cleaner.hh"
+#include "daemon/server/lifecycle/zombie_tracker.hh"
 #include "daemon/server/quotas/accounts.hh"
 #include "daemon/xen/hypervisor.hh"
 #include "protocol/error.hh"
@@ -127,6 +128,8 @@ class Lifecycle {
   void refresh_handles();
   /// Calls refresh_handles() at most once every two seconds. Call this from an existing timer.
   void refresh_handles_if_due();
+  /// See ZombieTracker::find().
+  [[nodiscard]] HypervisorResult<std::vector<Zombie>> find_zombies() { return zombies_.find(); }
   /// Whether clean_up_batch() has more work to do and can make progress.
   [[nodiscard]] bool cleanup_pending() const noexcept {
     return cleanup_pending_ ||
@@ -284,6 +287,7 @@ class Lifecycle {
   Observer& observer_;
   CrashLedger& crashes_;
   Port control_port_;
+  ZombieTracker zombies_{hypervisor_, domains_, clock_};
   /// The domains that are no longer served but not yet removed, with the reason for NodeCleaner.
   std::map<DomId, std::string_view> dead_domains_;
   DomId next_cleanup_ = 0;  ///< the lowest domid that has not had its turn in this round

@@ -46,6 +46,7 @@ class ProblemFinder {
       check_guest_rings(*health_.daemon);
       check_disabled_guests(*health_.daemon);
       check_ring_slots(*health_.daemon);
+      check_zombies(*health_.daemon);
       check_missed_events(*health_.daemon);
       check_event_floods(*health_.daemon);
       check_journal(*health_.daemon);
@@ -196,6 +197,8 @@ class ProblemFinder {
             if (value == T::kUnknown) names.emplace_back(field.name);
           }
         });
+    // Version 0.3.0 lacks this field, and it does not apply without Xen.
+    if (daemon.rings && !daemon.zombie_domains) names.emplace_back("zombie_domains");
     if (names.empty()) return;
     add("status-incomplete",
         fmt::format("The daemon's status has no valid value for {}.", fmt::join(names, ", ")),
@@ -262,6 +265,20 @@ class ProblemFinder {
         "Without a free connection slot, INTRODUCE fails with ENOSPC. Shut down or migrate "
         "domains, or close idle clients. A low LimitAS or LimitFSIZE on the daemon reduces "
         "the number of slots.");
+  }
+
+  void check_zombies(const client::Status& daemon) {
+    const auto zombies = daemon.zombie_domains.value_or(client::DomainList());
+    if (zombies.domids.empty()) return;
+    const std::int64_t since_us = daemon.zombie_domains_time.value_or(client::Timestamp()).us;
+    add("zombie-domains",
+        fmt::format("Xen still lists {} ({}), since {} or earlier.",
+                    plural(zombies.domids.size() + zombies.omitted, "released domain"),
+                    to_text(zombies), format_time_to_second(since_us)),
+        "Xen frees a destroyed domain only when its last page is unmapped. Check for a leftover "
+        "QEMU or tapdisk process, a backend that did not close, or a guest that shared memory with "
+        "it. 'xl debug-keys q' writes the remaining pages to 'xl dmesg'.",
+        since_us);
   }
 
   void check_missed_events(const client::Status& daemon) {

@@ -83,7 +83,10 @@ HealthSnapshot events_missed_by_host_and_guest() {
 }
 
 HealthSnapshot with_ring_slots(int rings, int free) {
-  return host_with({.rings = rings, .ring_limit = 100, .free_ring_slots = free});
+  return host_with({.rings = rings,
+                    .ring_limit = 100,
+                    .free_ring_slots = free,
+                    .zombie_domains = client::DomainList()});
 }
 
 HealthSnapshot flooded_at(std::int64_t time_us) {
@@ -241,6 +244,8 @@ std::vector<Scenario> scenarios() {
       {"unknown state",
        host_with({.history_state = HistoryState::kUnknown}),
        {"status-incomplete"}},
+      {"zombie", host_with({.zombie_domains = DomainList{{5}}}), {"zombie-domains"}},
+      {"daemon that cannot report zombies", host_with({.rings = 1}), {"status-incomplete"}},
       {"disabled guest", host_with({.disabled_guests = DomainList{{5}}}), {"guests-disabled"}},
       {"no disabled guest", host_with({.disabled_guests = DomainList()})},
       {"poison request", host_with({.poison_requests = 1}), {"poison-requests"}},
