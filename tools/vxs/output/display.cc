@@ -35,6 +35,7 @@ std::string format_elapsed(std::int64_t us) {
   constexpr std::int64_t kMinute = 60 * kSecond;
   constexpr std::int64_t kHour = 60 * kMinute;
   constexpr std::int64_t kDay = 24 * kHour;
+  if (us < 0) us = 0;  // The clock was set back.
   if (us < 10 * kMillisecond) return fmt::format("{:.1f} ms", static_cast<double>(us) / 1e3);
   if (us < kSecond) return fmt::format("{} ms", us / kMillisecond);
   if (us < 100 * kSecond) return fmt::format("{:.1f} s", static_cast<double>(us) / 1e6);

@@ -91,7 +91,9 @@ DeviceStep* current_script_error(DeviceRecord& device) {
 /// recorded: the script fails again when the toolstack runs it to undo its work.
 void apply_script_report(DeviceRecord& device, std::string_view key, std::string value,
                          const Stamp& stamp) {
-  if (value.empty() || device.state.is_detaching) return;
+  if (value.empty()) return;
+  if (device.state.is_detaching && (value == "connected" || value.starts_with(store::kOmitted)))
+    return;
   if (value.starts_with(store::kOmitted)) {  // The script may have succeeded.
     if (key == "hotplug-status" && device.state.backend != Xenbus::kConnected)
       set_state(device, Component::kBackend, value, stamp);
@@ -120,6 +122,7 @@ void apply_backend_value(DeviceRecord& device, std::string_view key, const std::
   } else if (key == "type") {
     device.backend_type = value;
   } else if (key == "online") {
+    device.is_offline = value == "0";
     if (value == "0") request_detach(device, stamp);
     if (value == "1") cancel_detach(device, stamp);
   } else if (key == "error") {

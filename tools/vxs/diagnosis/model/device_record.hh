@@ -78,6 +78,7 @@ struct DeviceRecord {
   bool is_linked = false;
   bool is_hotplugged = false;
   bool is_cdrom = false;
+  bool is_offline = false;                   ///< The backend's `online` node is 0.
   bool replaced_orphan = false;              ///< The backend directory already existed.
   std::string script, params, backend_type;  ///< The backend's `script`, `params` and `type`.
   NodePermissions frontend_permissions, frontend_state_permissions, backend_state_permissions;

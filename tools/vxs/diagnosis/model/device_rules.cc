@@ -85,6 +85,9 @@ class DeviceRules {
     return finding ? with(std::move(finding)) : DeviceAssessment{Outcome::kRemoved};
   }
 
+  /// Finds the error of a script that ran after the device had been removed.
+  [[nodiscard]] DeviceAssessment assess_late_script() const { return with(removal_script_error()); }
+
  private:
   using Rule = std::optional<Finding> (DeviceRules::*)() const;
 
@@ -756,54 +759,109 @@ class DeviceRules {
                           verdict});
   }
 
-  // Hot-unplug.
+  // Removal, by a hot-unplug or with the VM.
+
+  [[nodiscard]] const Stamp& detach_request() const { return *device_.detach_requested_at; }
+  [[nodiscard]] bool is_teardown() const { return detach_request().seq >= vm_.cutoff.at.seq; }
+
+  /// Returns the last error that `component` reported during the removal, or null.
+  [[nodiscard]] const DeviceStep* removal_error(Component component) const {
+    for (const DeviceStep& step : steps_ | std::views::reverse) {
+      if (step.stamp.seq < detach_request().seq) break;
+      if (step.is_error && step.component == component) return &step;
+    }
+    return nullptr;
+  }
+
+  [[nodiscard]] std::optional<Finding> removal_script_error() const {
+    const DeviceStep* const error = removal_error(Component::kHotplugScript);
+    // A script also fails if it has to undo an incomplete set-up.
+    if (error == nullptr || (!state_.was_connected && !state_.script_succeeded))
+      return std::nullopt;
+    return error_finding(
+        Cause::kHotplugError, error->stamp,
+        fmt::format("{} failed while removing {}{}", script_name(), name_,
+                    error->text == "error" ? "" : ": " + error->text),
+        fmt::format("Check whether the resources of {} are still in use, and read {}", name_,
+                    script_log()));
+  }
 
   [[nodiscard]] std::optional<Finding> unplug_finding() const {
-    const Stamp& request = *device_.detach_requested_at;
-    const std::string requester = author_or(request, "the toolstack");
+    if (auto finding = removal_script_error()) return finding;
+    const std::string requester = author_or(detach_request(), "the toolstack");
+    const bool is_held = wait_->component == Component::kFrontend || state_.is_connected();
+    if (is_held && vm_.shut_down_at && vm_.shut_down_at->seq < cutoff_.at.seq) return std::nullopt;
+    const std::string hint =
+        fmt::format("Check that the guest is not paused, and stop using {} in it", name_);
+    if (const DeviceStep* const error = is_held ? removal_error(Component::kFrontend) : nullptr) {
+      return error_finding(
+          Cause::kUnplugRefused, error->stamp,
+          fmt::format("the guest refused to release {}: {}", name_, with_error_name(error->text)),
+          hint);
+    }
     if (state_.is_connected()) {
       return judge(requester, {Cause::kToolstackExited, kReactionTime,
                                fmt::format("{} set the backend of {} offline, but did not close it",
                                            requester, name_),
                                fmt::format("Detach {}, or set its 'online' node to 1", name_)});
     }
-    if (wait_->component == Component::kToolstack) {
-      const bool was_late =
-          wait_->since.time_us - request.time_us > kCloseTimeout + kTimeoutTolerance;
-      const std::string hint = fmt::format("Detach {} again to remove its nodes", name_);
-      if (was_late) {
-        return judge(
-            requester,
-            {Cause::kUnplugTimeout, kReactionTime,
-             fmt::format(
-                 "the guest took {} to release {}, so {} timed out and left its nodes behind",
-                 format_elapsed(wait_->since.time_us - request.time_us), name_, requester),
-             hint});
-      }
-      return judge(requester,
-                   {Cause::kToolstackExited, kHotplugScriptTimeout + kReactionTime,
-                    fmt::format("{} is closed, but {} did not remove it", name_, requester), hint});
-    }
-    if (wait_->component == Component::kBackend) {
-      return judge(backend_name(), {Cause::kUnplugTimeout, kCloseTimeout,
-                                    fmt::format("{} did not close {}", backend_name(), name_),
-                                    "Read " + backend_log()});
-    }
-    const std::string hint =
-        fmt::format("Check that the guest is not paused, and stop using {} in it", name_);
-    for (const DeviceStep& step : steps_ | std::views::reverse) {
-      if (!step.is_error || step.component != Component::kFrontend) continue;
-      if (step.stamp.seq < request.seq) break;
-      return error_finding(
-          Cause::kUnplugRefused, step.stamp,
-          fmt::format("the guest refused to release {}: {}", name_, with_error_name(step.text)),
-          hint);
-    }
-    return judge(kFrontendDriver,
+    if (wait_->component == Component::kToolstack) return closed_but_not_removed(requester);
+    if (wait_->component == Component::kBackend) return backend_not_closed();
+    const std::string waited = format_elapsed(waited_us());
+    return judge(
+        kFrontendDriver,
+        {Cause::kUnplugTimeout, kCloseTimeout,
+         is_open() ? fmt::format("the guest has not released {} for {}, so it is still attached",
+                                 name_, waited)
+                   : fmt::format("the guest did not release {} for {}", name_, waited),
+         hint});
+  }
+
+  [[nodiscard]] std::optional<Finding> backend_not_closed() const {
+    // The toolstack terminates QEMU before it removes the devices.
+    if (is_teardown() && device_.is_served_by_qemu()) return std::nullopt;
+    const DeviceStep* const error = removal_error(Component::kBackend);
+    return judge(backend_name(),
                  {Cause::kUnplugTimeout, kCloseTimeout,
-                  fmt::format("the guest has not released {} for {}, so it is still attached",
-                              name_, format_elapsed(waited_us())),
-                  hint});
+                  fmt::format("{} did not close {}{}", backend_name(), name_,
+                              error == nullptr ? "" : ": " + with_error_name(error->text)),
+                  "Read " + backend_log()});
+  }
+
+  /// The script runs in this state, and does not report success.
+  [[nodiscard]] std::optional<Finding> closed_but_not_removed(const std::string& requester) const {
+    const bool is_xenopsd = vm_.toolstack == Lifecycle::Toolstack::kXenopsd;
+    // xenopsd closes a suspended VM's disks at once, but removes them only after the migration.
+    if (is_xenopsd && is_teardown() && vm_.shutdown_reason == ShutdownReason::kSuspend)
+      return std::nullopt;
+    const std::int64_t closing_us = wait_->since.time_us - detach_request().time_us;
+    const std::string hint = is_open() && !is_teardown()
+                                 ? fmt::format("Detach {} again to remove its nodes, and read {}",
+                                               name_, toolstack_log(vm_))
+                                 : "Read " + toolstack_log(vm_);
+    if (closing_us > kCloseTimeout + kTimeoutTolerance && state_.frontend != Xenbus::kAbsent) {
+      return judge(
+          requester,
+          {Cause::kUnplugTimeout, kReactionTime,
+           fmt::format("the guest took {} to release {}, so {} timed out and left its nodes behind",
+                       format_elapsed(closing_us), name_, requester),
+           hint});
+    }
+    const bool has_script =
+        (!device_.script.empty() || state_.script_succeeded) && !device_.is_served_by_qemu();
+    if (has_script && state_.backend == Xenbus::kClosed && (device_.is_offline || is_teardown())) {
+      return judge(
+          script_name(),
+          {Cause::kHotplugTimeout, kHotplugScriptTimeout,
+           fmt::format(
+               "{} probably hung {}while removing {}, which still existed {} after it had closed",
+               script_name(), is_open() ? "or failed " : "", name_, format_elapsed(waited_us())),
+           hint});
+    }
+    if (is_teardown()) return std::nullopt;  // The toolstack may be waiting for another device.
+    return judge(requester,
+                 {Cause::kToolstackExited, kHotplugScriptTimeout + kReactionTime,
+                  fmt::format("{} is closed, but {} did not remove it", name_, requester), hint});
   }
 
   const Lifecycle& vm_;
@@ -850,6 +908,51 @@ DeviceAssessment assess_device(const Lifecycle& vm, const DeviceRecord& device) 
   DeviceAssessment result = DeviceRules(vm, device, vm.cutoff).assess_connection();
   result.connection_finding = result.finding;
   return result;
+}
+
+std::optional<RemovalFailure> find_removal_failure(const Lifecycle& vm,
+                                                   const DeviceRecord& device) {
+  const std::optional<Stamp>& request = device.detach_requested_at;
+  // A frontend also disappears with its domain or its domain path, which is not a request.
+  if (!request || request->actor.is_daemon || (vm.removed_at && request->seq >= vm.removed_at->seq))
+    return std::nullopt;
+  const auto failure_at = [&](const Cutoff& cutoff) -> std::optional<Finding> {
+    auto finding = DeviceRules(vm, device, cutoff).assess_detach().finding;
+    if (!finding || finding->verdict != Verdict::kFailed) return std::nullopt;
+    // A backend may wait for a frontend that no driver has claimed.
+    if (finding->cause == Cause::kUnplugTimeout && !device.connected_at) return std::nullopt;
+    if (vm.ended_at) finding->headline.insert(0, "has stopped, but ");
+    return finding;
+  };
+  std::optional<RemovalFailure> result;
+  for (std::size_t i = 1; i < device.steps.size(); ++i) {
+    const DeviceState &before = device.steps[i - 1].state, &after = device.steps[i].state;
+    const Stamp& at = device.steps[i].stamp;
+    const bool removes_end =
+        (after.frontend == Xenbus::kAbsent && before.frontend != after.frontend) ||
+        (after.backend == Xenbus::kAbsent && before.backend != after.backend);
+    if (!removes_end || at.seq <= request->seq || at.is_inferred) continue;
+    auto finding = failure_at({Cutoff::Kind::kRemoved, at});
+    if (!finding || (result && finding->is_silence)) continue;
+    if (before.backend != Xenbus::kClosed && finding->cause != Cause::kHotplugError)
+      finding->message += fmt::format("; {} removed it by force", author_or(at, "the toolstack"));
+    // A second command that removes the device repairs the VM.
+    const bool is_repair =
+        at.actor != request->actor && at.seq < vm.cutoff.at.seq && at.actor.domid == 0;
+    result = RemovalFailure{*std::move(finding),
+                            is_repair || vm.cutoff.at.time_us - at.time_us >= kRecentTime};
+  }
+  if (result) return result;
+  const Cutoff now{
+      Cutoff::Kind::kOpen,
+      {vm.ended_by_host_reboot ? device.steps.back().stamp.time_us : vm.until_us, ~Seq{0}, {}}};
+  const bool is_removed = device.state.is_removed();
+  auto finding =
+      is_removed ? DeviceRules(vm, device, now).assess_late_script().finding : failure_at(now);
+  // A closed backend that outlives its domain is only an orphan.
+  if (!finding || (vm.ended_at && finding->is_silence && device.state.backend != Xenbus::kClosing))
+    return std::nullopt;
+  return RemovalFailure{*std::move(finding), is_removed};
 }
 
 std::optional<Finding> find_resolved_failure(const Lifecycle& vm, const DeviceRecord& device) {

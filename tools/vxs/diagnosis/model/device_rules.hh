@@ -29,10 +29,19 @@ struct DeviceAssessment {
   std::optional<Finding> finding{};  ///< The current problem or wait.
   /// Why the device did not connect or lost its connection, even if it has been detached since.
   std::optional<Finding> connection_finding{};
+  std::optional<Finding> past_removal_failure{};  ///< To be shown as a note.
 };
 
 /// `device` must be an element of `vm.devices`.
 [[nodiscard]] DeviceAssessment assess_device(const Lifecycle& vm, const DeviceRecord& device);
+
+struct RemovalFailure {
+  Finding finding;
+  bool is_past = false;  ///< It no longer determines the verdict.
+};
+/// Judges the whole removal of a device, including its steps after the cutoff.
+[[nodiscard]] std::optional<RemovalFailure> find_removal_failure(const Lifecycle& vm,
+                                                                 const DeviceRecord& device);
 
 /// Returns the error behind the device's last interruption, if it has connected since.
 [[nodiscard]] std::optional<Finding> find_resolved_failure(const Lifecycle& vm,

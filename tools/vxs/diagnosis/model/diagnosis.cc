@@ -50,9 +50,11 @@ void rank_findings(const Lifecycle& vm, std::vector<Finding>& findings) {
   };
   const auto rank = [&](const Finding& finding) {
     const int crash_rank = is_crash(finding) ? 1 : (explains_crash(finding) ? 0 : 2);
-    return std::tuple(-static_cast<int>(finding.verdict), vm.has_crashed() ? crash_rank : 0,
-                      is_earlier_hotplug(finding), is_crash(finding), finding.is_silence,
-                      finding.at.seq);
+    const bool is_teardown =
+        !finding.device.empty() && !finding.at.is_inferred && finding.at.seq >= vm.cutoff.at.seq;
+    return std::tuple(-static_cast<int>(finding.verdict), is_teardown,
+                      vm.has_crashed() ? crash_rank : 0, is_earlier_hotplug(finding),
+                      is_crash(finding), finding.is_silence, finding.at.seq);
   };
   std::ranges::stable_sort(findings, {}, rank);
 }
@@ -85,6 +87,21 @@ void keep_failed_start(const Lifecycle& vm, const DeviceRecord& device,
   if (vm.guest_started_at ? is_open || has_lasted : vm.is_hvm && has_lasted) return;
   assessment.outcome = Outcome::kFailed;
   assessment.finding = finding;
+}
+
+/// A failed removal explains no other failure, so this runs after the rules for the VM.
+void add_removal_failure(const Lifecycle& vm, const DeviceRecord& device,
+                         DeviceAssessment& assessment) {
+  auto failure = find_removal_failure(vm, device);
+  if (!failure) return;
+  const std::optional<Finding>& earlier = assessment.finding;
+  if (failure->is_past || !vm.is_current(device) ||
+      (earlier && earlier->at.seq < device.detach_requested_at->seq)) {
+    assessment.past_removal_failure = std::move(failure->finding);
+  } else {
+    assessment.outcome = Outcome::kFailed;
+    assessment.finding = std::move(failure->finding);
+  }
 }
 
 /// Adds a finding of the stub domain to those of its guest.
@@ -151,6 +168,8 @@ void add_earlier_failures(Diagnosis& diagnosis, std::span<const DeviceAssessment
     auto failure = assessment.outcome == Outcome::kRemoved && assessment.connection_finding
                        ? assessment.connection_finding
                        : find_resolved_failure(vm, vm.devices[i]);
+    if (assessment.past_removal_failure && (!failure || vm.devices[i].connected_at))
+      failure = assessment.past_removal_failure;
     if (failure && failure->verdict == Verdict::kFailed)
       failures[vm.devices[i].name()] = *std::move(failure);
   }
@@ -271,7 +290,9 @@ std::string describe_devices(const Diagnosis& diagnosis) {
     if (std::ranges::any_of(diagnosis.devices, [](const Device& device) {
           return device.earlier_failure.has_value();
         }))
-      return subject + " recovered from an earlier failure";
+      return subject + (count(Outcome::kRemoved) != 0 || vm.ended_at
+                            ? " had an earlier failure"
+                            : " recovered from an earlier failure");
     return subject + (count(Outcome::kConnected) == diagnosis.devices.size() ? " connected"
                                                                              : " did not fail");
   }
@@ -415,6 +436,8 @@ Diagnosis diagnose(const InstanceHistory& history, std::span<const Finding> stub
   }
   drop_consequences(vm, devices);
   VmAssessment assessment = assess_vm(vm, devices);
+  for (std::size_t i = 0; i < devices.size(); ++i)
+    add_removal_failure(vm, vm.devices[i], devices[i]);
   limit_to_evidence(vm, assessment, devices);
   diagnosis.operations = find_operations(vm, assessment, devices);
   diagnosis.wait = assessment.wait;

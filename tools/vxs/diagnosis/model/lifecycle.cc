@@ -374,7 +374,8 @@ class Replayer {
     if (!found->state.is_detaching || found->state.frontend != Xenbus::kAbsent) return &*found;
     if (is_frontend && change.kind == store::ChangeKind::kCreate)
       return add_device(device_class, role.device_id, stamp);
-    return found->state.is_removed() ? nullptr : &*found;
+    // udev and xenopsd can run a script after the device has been removed.
+    return found->state.is_removed() && role.key != "hotplug-error" ? nullptr : &*found;
   }
 
   DeviceRecord* add_device(std::string_view device_class, std::string_view id, const Stamp& stamp) {
@@ -531,7 +532,7 @@ std::string Lifecycle::label_of(DomId domain) const {
 Stamp Lifecycle::last_setup_step() const {
   const Stamp* last = &created_at;
   const auto consider = [&](const Stamp& stamp) {
-    if (stamp.seq > last->seq) last = &stamp;
+    if (stamp.seq > last->seq && !is_after_stop(stamp)) last = &stamp;
   };
   for (const auto* const milestone : {&built_at, &console_added_at, &device_model.started_at,
                                       &device_model.running_at, &migrated_in_at}) {
@@ -541,7 +542,7 @@ Stamp Lifecycle::last_setup_step() const {
     for (const DeviceStep& step : device.steps) {
       const bool is_setup = !device.is_hotplugged && !step.state.is_detaching &&
                             step.state.frontend <= Xenbus::kInitialising &&
-                            !step.state.was_connected;
+                            !is_closing(step.state.backend) && !step.state.was_connected;
       if (!is_setup ||
           (device.backend_removed_at && step.stamp.seq >= device.backend_removed_at->seq))
         break;
@@ -555,17 +556,23 @@ std::optional<Stamp> Lifecycle::last_guest_step() const {
   std::optional<Stamp> last = guest_started_at;
   for (const DeviceRecord& device : devices) {
     if (last && device.connected_at && !device.is_hotplugged &&
-        device.connected_at->seq > last->seq)
+        device.connected_at->seq > last->seq && !is_after_stop(*device.connected_at))
       last = device.connected_at;
     if (!last || device.device_class != "vbd" || device.is_hotplugged) continue;
     // A boot loader closes its disks when it starts the kernel.
     for (const DeviceStep& step : device.steps) {
       if (!step.state.was_connected && !step.state.is_detaching &&
-          step.stamp.actor.domid == domid && step.stamp.seq > last->seq)
+          step.stamp.actor.domid == domid && step.stamp.seq > last->seq &&
+          !is_after_stop(step.stamp))
         last = step.stamp;
     }
   }
   return last;
+}
+
+bool Lifecycle::is_after_stop(const Stamp& stamp) const {
+  return (shut_down_at && stamp.seq > shut_down_at->seq) ||
+         (teardown_at && stamp.seq > teardown_at->seq);
 }
 
 bool Lifecycle::is_current(const DeviceRecord& device) const {

@@ -149,6 +149,8 @@ struct Lifecycle {
   [[nodiscard]] Stamp last_setup_step() const;
   /// Returns the last step that the guest took to connect a device, or `guest_started_at`.
   [[nodiscard]] std::optional<Stamp> last_guest_step() const;
+  /// Whether a change follows the guest's shutdown or the first step of the teardown.
+  [[nodiscard]] bool is_after_stop(const Stamp& stamp) const;
   /// Returns false if the device was attached again later.
   [[nodiscard]] bool is_current(const DeviceRecord& device) const;
 };

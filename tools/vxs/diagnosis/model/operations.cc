@@ -105,9 +105,11 @@ class OperationFinder {
       for (first = last + 1; first < end && device.steps[first].state.is_connected();) ++first;
     }
     if (!detach) return;
+    const bool concerns_removal =
+        is_unplugged || (assessment.finding && assessment.finding->at.seq >= detach->seq);
     OperationBuilder unplug(Operation::Kind::kDetach, device.name());
     add_waits(is_unplugged ? unplug : stop_, device, device.steps_before(detach->seq).size(),
-              device.steps.size(), now_, is_unplugged ? assessment.finding : std::nullopt);
+              device.steps.size(), now_, concerns_removal ? assessment.finding : std::nullopt);
     unplug.move_to(operations_);
   }
 
