@@ -20,6 +20,7 @@ struct DeviceClass {
   std::string_view backend_requirement = "the backend driver is loaded";
   /// Set only in the row whose `backend` equals its `frontend`.
   std::string_view frontend_driver = "a driver for this device";
+  bool has_handshake = true;  ///< False if a working device never becomes Connected.
 };
 inline constexpr auto kDeviceClasses = std::to_array<DeviceClass>({
     {"vif", "vif", false, "xen-netback is loaded", "xen-netfront"},
@@ -32,12 +33,18 @@ inline constexpr auto kDeviceClasses = std::to_array<DeviceClass>({
     {"qnic", "vif", true, "QEMU is running"},
     {"vusb", "vusb"},
     {"qusb", "vusb", true, "QEMU is running"},
-    {"9pfs", "9pfs", true, "QEMU is running"},
+    {"9pfs", "9pfs", true, "QEMU is running", "9pnet_xen"},
     {"xen_9pfs", "9pfs"},
-    {"vfb", "vfb", true, "QEMU is running"},
-    {"vkbd", "vkbd", true, "QEMU is running"},
+    {"vfb", "vfb", true, "QEMU is running", "xen-fbfront"},
+    {"vkbd", "vkbd", true, "QEMU or the configured backend is running", "xen-kbdfront"},
     {"pci", "pci", false, "xen-pciback is loaded", "xen-pcifront"},
     {"vscsi", "vscsi", false, "xen-scsiback is loaded", "xen-scsifront"},
+    {.backend = "net-sriov-vf", .frontend = "net-sriov-vf", .has_handshake = false},
+    {.backend = "virtio", .frontend = "virtio", .has_handshake = false},
+    {.backend = "virtio_disk", .frontend = "virtio_disk", .has_handshake = false},
+    {.backend = "vuart", .frontend = "vuart", .has_handshake = false},
+    {"vdispl", "vdispl", false, "the display backend is running", "drm_xen_front"},
+    {"vsnd", "vsnd", false, "the sound backend is running", "snd_xen_front"},
     {"vtpm", "vtpm", false, "the vTPM is running", "xen-tpmfront"},
 });
 

@@ -478,11 +478,24 @@ class DeviceRules {
            (!is_open() && cutoff_.at.time_us - step->stamp.time_us < kReconnectTime);
   }
 
-  /// Whether a guest is expected to have a driver for the device, if it has any PV drivers.
+  /// Whether the toolstack adds the device without being asked to.
+  [[nodiscard]] bool is_implicit() const {
+    const std::string& kind = device_.device_class;
+    if (vm_.name.ends_with("-dm")) return kind != "vbd" && kind != "vif" && kind != "pci";
+    if (vm_.toolstack == Lifecycle::Toolstack::kXenopsd) return kind == "vkbd" || kind == "vfb";
+    if (kind != "vkbd" || device_.is_hotplugged) return false;
+    // An HVM guest gets one keyboard, and so does each framebuffer. An excerpt may hide both.
+    return vm_.is_partial || (vm_.is_hvm && device_.id == "0" && device_.backend_domid == 0) ||
+           std::ranges::any_of(vm_.devices, [&](const DeviceRecord& other) {
+             return other.device_class == "vfb" && other.id == device_.id;
+           });
+  }
+
+  /// Whether the device is expected to connect, if the guest has any PV drivers.
   [[nodiscard]] bool is_essential() const {
     const std::string& kind = device_.device_class;
-    if (device_.is_cdrom) return !vm_.is_hvm;
-    return kind == "vbd" || kind == "vif" || kind == "vscsi" || (kind == "pci" && !vm_.is_hvm);
+    if (device_.is_cdrom || kind == "pci") return !vm_.is_hvm;
+    return xen::find_device_class(kind).has_handshake && !is_implicit();
   }
 
   /// Whether the guest has shown that it needs a device that is not essential.

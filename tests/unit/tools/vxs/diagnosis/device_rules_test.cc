@@ -272,7 +272,7 @@ TEST(LostDevice, GuestCannotShiftTheBlameToTheBackend) {
 TEST(LostDevice, AnyDeviceThatWasConnectedIsNeeded) {
   Scenario vm;
   vm.run().add_device("vdispl", 0, "vdispl").backend_state("2", "vdispl/5/0");
-  EXPECT_EQ(vm.after(600).result(), "healthy");
+  EXPECT_EQ(vm.after(600).result(), "failed vdispl0 frontend_timeout");
   vm.frontend_state("4", "vdispl/0").backend_state("4", "vdispl/5/0").after(600);
   EXPECT_EQ(vm.backend_state("5", "vdispl/5/0").result(), "failed vdispl0 disconnected");
 }
