@@ -376,7 +376,8 @@ std::string Diagnosis::describe_state() const {
     case VmState::kShutDown:
       return describe_shutdown(vm) + remains;
     case VmState::kDestroyed: {
-      const std::string remover = vm.removed_at ? author_or(*vm.removed_at, "") : "";
+      const std::string remover =
+          vm.removed_at && !vm.has_outlived_nodes ? author_or(*vm.removed_at, "") : "";
       return remover.empty() ? "destroyed"
                              : "destroyed by " + remover.substr(0, remover.rfind('['));
     }

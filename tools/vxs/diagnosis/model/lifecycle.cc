@@ -65,6 +65,8 @@ class Replayer {
     if (record.is_host_reboot) {
       if (!vm_.ended_at) vm_.ended_by_host_reboot = true;
       end(stamp, "host reboot");
+      is_released_by_reboot_ = !released_at_;
+      keep_first(released_at_, stamp);
       return;
     }
     if (record.is_lossy && !vm_.ended_at) vm_.is_partial = vm_.is_filtered = true;
@@ -85,6 +87,7 @@ class Replayer {
     find_teardown();
     infer_running_device_model();
     find_cutoff();
+    require_release();
     return std::move(vm_);
   }
 
@@ -130,8 +133,10 @@ class Replayer {
     } else if (stamp.actor.domid != vm_.domid) {
       apply_event_of_other_domain(event, stamp);
     } else if (event.op == store::Op::kIntroduced) {
+      is_introduced_ = true;
       reach(vm_.built_at, stamp, "domain", "built");
     } else if (event.op == store::Op::kReleased) {
+      keep_first(released_at_, stamp);
       end(stamp, "destroyed");
     } else if (event.op == store::Op::kResumed) {
       vm_.shut_down_at.reset();
@@ -170,7 +175,7 @@ class Replayer {
     if (event.op == store::Op::kResumed || event.op == store::Op::kIntroduced) {
       vm_.lost_domains.erase(domid);
     } else if (event.op == store::Op::kReleased) {
-      vm_.lost_domains.try_emplace(domid, DomainLoss{stamp});
+      vm_.lost_domains.try_emplace(domid, DomainLoss{stamp}).first->second.is_alive = false;
     } else if (event.op == store::Op::kShutdown) {
       vm_.lost_domains.try_emplace(domid,
                                    DomainLoss{stamp, store::kShutdownReasons.parse(event.detail)});
@@ -286,7 +291,8 @@ class Replayer {
   void apply_removal(const NodeRole& role, const std::string& path, const Stamp& stamp) {
     if (role.kind == Kind::kBackend && role.key.empty()) removed_backends_.push_back(path);
     if (role.kind == Kind::kDomain && role.domid != vm_.domid && role.key.empty())
-      vm_.lost_domains.try_emplace(role.host_domid, DomainLoss{stamp});
+      vm_.lost_domains.try_emplace(role.host_domid,
+                                   DomainLoss{.at = stamp, .is_alive = expects_release()});
     if (role.kind == Kind::kDomain && role.domid == vm_.domid) {
       if (role.key == "control/shutdown") {
         apply_control("", stamp);
@@ -298,6 +304,7 @@ class Replayer {
     }
     if (protocol::is_within(domain_path_, path)) {
       keep_first(vm_.removed_at, stamp);
+      if (stamp.actor.is_daemon) keep_first(released_at_, stamp);  // The domid was reused.
       end(stamp, "destroyed");
     }
     for (DeviceRecord& device : vm_.devices) {
@@ -438,6 +445,23 @@ class Replayer {
 
   // The end of the domain.
 
+  /// Whether the history would show the destruction of a domain.
+  [[nodiscard]] bool expects_release() const { return is_introduced_ && vm_.has_shutdown_events; }
+
+  /// The removal of the domain path counts as the end only if the release follows promptly.
+  void require_release() {
+    const std::optional<Stamp>& removal = vm_.removed_at;
+    if (!expects_release() || !removal ||
+        (released_at_ && released_at_->time_us - removal->time_us < kReactionTime))
+      return;
+    vm_.has_outlived_nodes = true;
+    std::erase_if(vm_.steps, [&](const Step& step) { return step.stamp.seq == removal->seq; });
+    add_step(*removal, "nodes", "removed");
+    vm_.ended_at.reset();
+    vm_.ended_by_host_reboot = is_released_by_reboot_;
+    if (released_at_) end(*released_at_, is_released_by_reboot_ ? "host reboot" : "destroyed");
+  }
+
   /// Moves `teardown_at` back to the first device that was detached to destroy the domain.
   void find_teardown() {
     if (vm_.ended_at && (!vm_.teardown_at || vm_.ended_at->seq < vm_.teardown_at->seq))
@@ -491,6 +515,8 @@ class Replayer {
 
   Lifecycle vm_;
   std::string domain_path_;
+  std::optional<Stamp> released_at_;
+  bool is_introduced_ = false, is_released_by_reboot_ = false;
   std::vector<std::string> removed_backends_;  ///< By the current record.
   Migration identity_migration_ = Migration::kNone;
   bool is_start_complete_ = false;  ///< xenopsd has removed `action-request`.

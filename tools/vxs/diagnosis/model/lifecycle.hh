@@ -41,6 +41,7 @@ struct DeviceModel {
 struct DomainLoss {
   Stamp at;
   std::optional<ShutdownReason> reason{};  ///< Not set if the domain was destroyed.
+  bool is_alive = false;                   ///< Only its domain path was removed.
 };
 
 struct RefusedRequest : store::Refusal {
@@ -107,6 +108,8 @@ struct Lifecycle {
   std::optional<Stamp> ended_at;     ///< The domain was released, or its path was removed.
   std::optional<Stamp> removed_at;   ///< The domain path was removed.
   bool ended_by_host_reboot = false;
+  /// The domain is known to have existed after `removed_at`. Only its release then ends it.
+  bool has_outlived_nodes = false;
   Cutoff cutoff;
 
   /// Every attachment, oldest first, up to a limit. A device that was reattached occurs repeatedly.

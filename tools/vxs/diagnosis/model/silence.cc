@@ -169,6 +169,7 @@ std::string device_model_log(const Lifecycle& vm) {
 
 std::string_view describe_loss(const DomainLoss& loss) {
   if (loss.at.is_inferred) return "has no nodes, so it probably no longer exists";
+  if (loss.is_alive) return "lost its nodes, but was not destroyed";
   if (!loss.reason) return "was destroyed";
   if (loss.reason == ShutdownReason::kSuspend) return "is suspended";
   return store::is_crash(*loss.reason) ? "crashed" : "shut down";

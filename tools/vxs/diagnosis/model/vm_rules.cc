@@ -57,7 +57,7 @@ class VmRules {
     if (result.start_finding) result.start_finding->evidence = evidence();
     for (auto finding :
          {result.start_finding, crash(), stub_domain_lost(), request_finding(), not_destroyed(),
-          exhausted_driver_domain(), ended_in_gap(), expired_teardown()}) {
+          exhausted_driver_domain(), ended_in_gap(), expired_teardown(), nodes_removed()}) {
       if (!finding) continue;
       finding->evidence = evidence();
       result.findings.push_back(*std::move(finding));
@@ -445,8 +445,27 @@ class VmRules {
     return judge_request(vm_, request);
   }
 
+  /// A toolstack removes the console and the devices before it removes the domain path.
+  [[nodiscard]] bool has_lost_nodes() const {
+    return vm_.has_outlived_nodes && cutoff_.at.seq == vm_.removed_at->seq;
+  }
+
+  [[nodiscard]] std::optional<Finding> nodes_removed() const {
+    if (!has_lost_nodes()) return std::nullopt;
+    Finding finding = error_finding(
+        Cause::kNodesRemoved, *vm_.removed_at,
+        fmt::format("{} removed {}, but the domain {}", author_or(*vm_.removed_at, "a client"),
+                    xen::domain_path(vm_.domid),
+                    vm_.ended_at ? "continued to exist" : "still exists"),
+        vm_.ended_at ? "Check why that client removed the nodes"
+                     : "Its devices no longer work. Shut the guest down from inside, or destroy it "
+                       "by its domid, before you start the VM again");
+    finding.headline = "lost its nodes";
+    return finding;
+  }
+
   [[nodiscard]] std::optional<Wait> stop_wait() const {
-    if (vm_.ended_at) return std::nullopt;
+    if (vm_.ended_at || has_lost_nodes()) return std::nullopt;
     if (vm_.shut_down_at && vm_.shutdown_reason == ShutdownReason::kSuspend)
       return Wait{Phase::kSuspended, Component::kToolstack,
                   "save the domain, and then destroy or resume it", *vm_.shut_down_at};
