@@ -77,6 +77,13 @@ DeviceClass find_device_class(std::string_view backend_class) noexcept {
   return row != kDeviceClasses.end() ? *row : DeviceClass{backend_class, backend_class};
 }
 
+std::string_view disk_image(std::string_view params) noexcept {
+  for (const std::string_view format : {"aio:", "qcow:", "qcow2:", "qed:", "vhd:"}) {
+    if (params.starts_with(format)) return params.substr(format.size());
+  }
+  return params;
+}
+
 std::string_view frontend_class(std::string_view backend_class) noexcept {
   return find_device_class(backend_class).frontend;
 }

@@ -60,6 +60,9 @@ inline constexpr auto kDeviceClasses = std::to_array<DeviceClass>({
 /// Returns the class of the frontends that a class of backends serves: "vbd" for "qdisk".
 [[nodiscard]] std::string_view frontend_class(std::string_view backend_class) noexcept;
 
+/// Returns a disk's `params` without the format that libxl prepends for QEMU, such as "aio:".
+[[nodiscard]] std::string_view disk_image(std::string_view params) noexcept;
+
 /// How well user input matches a device. Ordered: prefer the devices with the highest value.
 enum class DeviceMatch : std::uint8_t {
   kNone,

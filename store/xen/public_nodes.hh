@@ -17,6 +17,7 @@ enum class PublicForm : std::uint8_t {
   kLink,     ///< The public names in a Xenstore path.
   kVmName,   ///< The suffixes that libxl adds.
   kScript,   ///< The file name of one of Xen's hotplug scripts.
+  kImage,    ///< The format before a disk's path.
   kMessage,  ///< A leading error number.
 };
 
@@ -54,6 +55,7 @@ inline constexpr auto kPublicNodes = std::to_array<PublicNodes>({
      PublicForm::kWord, "0 1"},
     {kPublicDevices, "backend frontend", PublicForm::kLink},
     {kPublicDevices, "domain", PublicForm::kVmName},
+    {kPublicDevices, "params", PublicForm::kImage},
     {kPublicDevices, "script", PublicForm::kScript},
     {kPublicDevices, "error hotplug-error", PublicForm::kMessage},
     {kPublicDevices, "hotplug-status hotplug", PublicForm::kWord, "connected error busy online"},
@@ -67,7 +69,7 @@ inline constexpr auto kPublicNodes = std::to_array<PublicNodes>({
      "backend-id bridge dev discard-alignment discard-granularity event-channel event-channel-rx "
      "event-channel-tx feature-max-indirect-segments frontend-id handle info ip kthread-pid limit "
      "locking-mode mac max-ring-page-order mtu multi-queue-max-queues multi-queue-num-queues node "
-     "output params physical-device physical-device-path physical-sector-size port ring-page-order "
+     "output physical-device physical-device-path physical-sector-size port ring-page-order "
      "ring-ref rx-ring-ref sector-size sectors shutdown-done sm-data specification tty tx-ring-ref "
      "rate request-multicast-control tapdisk-pid vdi vif vifname virtual-device xdp-headroom"},
     {kPublicDomain, "error/device/CLASS/ID/error error/backend/CLASS/DOMID/ID/error",

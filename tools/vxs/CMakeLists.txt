@@ -80,6 +80,7 @@ vxs_library(vxs_tool
     diagnosis/instance_reader.cc
     diagnosis/investigator.cc
     diagnosis/orphans.cc
+    diagnosis/shared_disks.cc
     health/health_snapshot.cc
     health/history_reach.cc
     health/metrics_text.cc

@@ -336,7 +336,7 @@ void Xenopsd::plug_vbd(const Vm& vm) {
        {"dev", "xvda"},
        {"type", "phy"},
        {"mode", "w"},
-       {"params", "/dev/sm/backend/sr/root"}},
+       {"params", "/dev/sm/backend/sr/" + vm.uuid}},
       {{"backend-id", "0"}, {"state", "1"}, {"virtual-device", kDiskId}, {"device-type", "disk"}},
       {{"dp-id", "vbd/" + domid + "/xvda"}, {"vdi-id", vdi}, {"vbd-id", "xvda"}}, {});
   xs_.write(device.backend() + "/vdi", vdi);

@@ -68,7 +68,8 @@ Result<std::optional<Instance>> InstanceLinker::diagnose(const InstanceLocation&
   const bool seeks_loop = is_linkable && depth_ >= Depth::kLoop && may_be_in_loop(vm);
   if (seeks_loop || (is_linkable && depth_ == Depth::kContext))
     VXS_TRY(link_earlier_runs(instance, recorded.history));
-  if (recorded.history.previous_run || !inherited.empty())
+  recorded.history.shared_disks = VXS_TRY(shared_disks(vm));
+  if (recorded.history.previous_run || !recorded.history.shared_disks.empty() || !inherited.empty())
     instance.diagnosis = diagnosis::diagnose(recorded.history, inherited);
   if (seeks_loop) VXS_TRY(note_missing_runs(instance.diagnosis));
   if (depth_ == Depth::kContext) VXS_TRY(note_change_before_crash(instance));
@@ -137,6 +138,15 @@ Result<std::optional<InstanceLinker::Predecessor>> InstanceLinker::find_predeces
                               : earlier.name.starts_with(vm.first_name);
   if (!is_same_vm || earlier.cutoff.kind == diagnosis::Cutoff::Kind::kOpen) return std::nullopt;
   return Predecessor{found->diagnosis.as_earlier_run(), found->commits.front()};
+}
+
+Result<std::vector<diagnosis::SharedDisk>> InstanceLinker::shared_disks(const Lifecycle& vm) {
+  if (vm.cutoff.kind != diagnosis::Cutoff::Kind::kOpen || vm.is_partial) return {};
+  if (!disk_finder_) {
+    const auto head = VXS_TRY(reader::read_commit_head(repository_, head_));
+    disk_finder_.emplace(reader::TreeView(repository_, head.tree));
+  }
+  return disk_finder_->find(vm);
 }
 
 Result<void> InstanceLinker::link_earlier_runs(const Instance& instance,

@@ -14,6 +14,7 @@
 #include "tools/vxs/diagnosis/instance_finder.hh"
 #include "tools/vxs/diagnosis/instance_reader.hh"
 #include "tools/vxs/diagnosis/model/diagnosis.hh"
+#include "tools/vxs/diagnosis/shared_disks.hh"
 
 namespace vxs::tools {
 
@@ -58,6 +59,8 @@ class InstanceLinker {
   [[nodiscard]] Result<std::optional<Predecessor>> find_predecessor(const diagnosis::Lifecycle& vm,
                                                                     const InstanceCommit& start,
                                                                     bool is_recent) const;
+  [[nodiscard]] Result<std::vector<diagnosis::SharedDisk>> shared_disks(
+      const diagnosis::Lifecycle& vm);
   /// Sets `history.previous_run` and `history.short_runs`.
   [[nodiscard]] Result<void> link_earlier_runs(const Instance& instance,
                                                diagnosis::InstanceHistory& history);
@@ -68,6 +71,7 @@ class InstanceLinker {
   store::ObjectId head_;
   std::int64_t now_us_;
   Depth depth_;
+  std::optional<SharedDiskFinder> disk_finder_;
   /// By the name and first commit of the successor.
   std::map<std::pair<std::string, Seq>, std::optional<Predecessor>> predecessors_;
   /// Of the oldest instance of each domid so far. A stub domain is created just after its guest.

@@ -185,6 +185,12 @@ std::optional<std::string> Anonymiser::public_value(const xen::PublicNodes& row,
       // Arguments may follow the script's path.
       if (original.ends_with('/') || original.find(' ') != std::string_view::npos) break;
       return program(original.substr(original.rfind('/') + 1));
+    case xen::PublicForm::kImage: {
+      const std::string_view image = xen::disk_image(original);
+      if (has_masked_credential(original)) break;
+      return std::string(original.substr(0, original.size() - image.size())) +
+             (image.empty() ? "" : withheld(image));
+    }
     case xen::PublicForm::kMessage:
       if (const auto error = public_number(consume_until(original, ' '), kMaxPublicErrno))
         return fmt::format("{} {}", *error, withheld(original));

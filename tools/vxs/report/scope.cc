@@ -69,6 +69,8 @@ class ScopeSelector {
     if (vm.previous_run) runs.push_back(*vm.previous_run);
     for (const diagnosis::EarlierRun& run : runs)
       first = std::min(first, add_domain(run.domid, run.stopped_at.seq));
+    for (const diagnosis::SharedDisk& disk : vm.shared_disks)
+      add_domain(disk.other_domid, investigator_.head().seq);
     const auto dependents = VXS_TRY(investigator_.dependents(instance));
     for (const Dependent& dependent : dependents)
       add_domain(dependent.domid, investigator_.head().seq);

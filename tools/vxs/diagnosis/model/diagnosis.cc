@@ -104,6 +104,28 @@ void add_removal_failure(const Lifecycle& vm, const DeviceRecord& device,
   }
 }
 
+void add_shared_disk(const Lifecycle& vm, const DeviceRecord& device,
+                     DeviceAssessment& assessment) {
+  const auto shared = std::ranges::find(vm.shared_disks, device.name(), &SharedDisk::device);
+  if (shared == vm.shared_disks.end() || !vm.is_current(device)) return;
+  const std::string message =
+      fmt::format("{} ({}) is also attached for writing to {}, as {}", shared->device,
+                  device.params, shared->other_label, shared->other_device);
+  if (assessment.outcome == Outcome::kFailed) {
+    assessment.finding->message += ". " + message;
+    return;
+  }
+  assessment.outcome = Outcome::kFailed;
+  assessment.finding = Finding{.cause = Cause::kDiskShared,
+                               .device = shared->device,
+                               .headline = "shares a writable disk",
+                               .message = message,
+                               .hint =
+                                   "Unless the guests use a cluster file system, stop one of them "
+                                   "or detach the disk now, and then check its file system",
+                               .at = device.created_at};
+}
+
 /// Adds a finding of the stub domain to those of its guest.
 void inherit(Diagnosis& diagnosis, Finding finding) {
   const Lifecycle& vm = diagnosis.vm;
@@ -439,6 +461,7 @@ Diagnosis diagnose(const InstanceHistory& history, std::span<const Finding> stub
   VmAssessment assessment = assess_vm(vm, devices);
   for (std::size_t i = 0; i < devices.size(); ++i)
     add_removal_failure(vm, vm.devices[i], devices[i]);
+  for (std::size_t i = 0; i < devices.size(); ++i) add_shared_disk(vm, vm.devices[i], devices[i]);
   limit_to_evidence(vm, assessment, devices);
   diagnosis.operations = find_operations(vm, assessment, devices);
   diagnosis.wait = assessment.wait;

@@ -90,6 +90,13 @@ struct DomainAnchor {
   bool exists_now = false;  ///< At the end of the whole history, whichever revision is examined.
 };
 
+/// A disk that another live domain can also write.
+struct SharedDisk {
+  std::string device;  ///< For example "xvda".
+  DomId other_domid = 0;
+  std::string other_label, other_device;
+};
+
 struct InstanceHistory {
   DomId domid = 0;
   /// 0 if unknown, in which case permission entries for any incarnation of the domid match.
@@ -102,6 +109,7 @@ struct InstanceHistory {
   std::optional<EarlierRun> previous_run;
   /// The unbroken series of short runs that ended just before this instance, newest first.
   std::vector<EarlierRun> short_runs;
+  std::vector<SharedDisk> shared_disks;  ///< At `until_us`.
   /// End of the observed period: the current time, or that of the revision being examined.
   std::int64_t until_us = 0;
 

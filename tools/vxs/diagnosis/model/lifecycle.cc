@@ -42,6 +42,7 @@ class Replayer {
     vm_.anchors = history.anchors;
     vm_.previous_run = history.previous_run;
     vm_.short_runs = history.short_runs;
+    vm_.shared_disks = history.shared_disks;
     vm_.seems_restored = vm_.previous_run && vm_.previous_run->is_saved && !history.is_partial;
     vm_.until_us = history.until_us;
     vm_.has_times = history.has_times;
@@ -242,13 +243,9 @@ class Replayer {
     }
   }
 
-  /// xl marks both sides of a migration with a suffix of the name.
   void apply_name(const std::string& name, const Stamp& stamp) {
-    const auto side = [](std::string_view text) {
-      if (text.ends_with("--incoming")) return Migration::kIncoming;
-      return text.ends_with("--migratedaway") ? Migration::kOutgoing : Migration::kNone;
-    };
-    if (side(name) != side(vm_.name)) set_migration(side(name), stamp);
+    const Migration side = migration_of_name(name);
+    if (side != migration_of_name(vm_.name)) set_migration(side, stamp);
     if (vm_.first_name.empty()) vm_.first_name = name;
     vm_.name = name;
   }
@@ -605,6 +602,11 @@ bool Lifecycle::is_current(const DeviceRecord& device) const {
   return std::none_of(&device + 1, devices.data() + devices.size(), [&](const DeviceRecord& later) {
     return later.device_class == device.device_class && later.id == device.id;
   });
+}
+
+Migration migration_of_name(std::string_view name) noexcept {
+  if (name.ends_with("--incoming")) return Migration::kIncoming;
+  return name.ends_with("--migratedaway") ? Migration::kOutgoing : Migration::kNone;
 }
 
 Lifecycle replay(const InstanceHistory& history) {

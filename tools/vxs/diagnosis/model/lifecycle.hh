@@ -125,6 +125,7 @@ struct Lifecycle {
   std::map<DomId, DomainAnchor> anchors;
   std::optional<EarlierRun> previous_run;
   std::vector<EarlierRun> short_runs;
+  std::vector<SharedDisk> shared_disks;
   std::int64_t until_us = 0;
   bool has_times = true, has_shutdown_events = true, is_partial = false, has_expired_start = false;
   bool is_filtered = false;
@@ -157,6 +158,9 @@ struct Lifecycle {
   /// Returns false if the device was attached again later.
   [[nodiscard]] bool is_current(const DeviceRecord& device) const;
 };
+
+/// xl marks both sides of a migration with a suffix of the name.
+[[nodiscard]] Migration migration_of_name(std::string_view name) noexcept;
 
 [[nodiscard]] Lifecycle replay(const InstanceHistory& history);
 

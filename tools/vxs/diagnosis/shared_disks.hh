@@ -1,0 +1,39 @@
+// Finds the disks that two live domains can write, according to the backends in one tree.
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "store/base/result.hh"
+#include "store/history/reader/tree_view.hh"
+#include "tools/vxs/diagnosis/model/lifecycle.hh"
+
+namespace vxs::tools {
+
+/// Reads the backends of each backend domain once. Uses no node that a frontend's domain can write.
+class SharedDiskFinder {
+ public:
+  explicit SharedDiskFinder(const store::reader::TreeView& tree) : tree_(tree) {}
+
+  /// Returns one other writer for each shared disk. Errors: kIo, kDamaged.
+  /// REQUIRES: `vm` exists in the tree.
+  [[nodiscard]] Result<std::vector<diagnosis::SharedDisk>> find(const diagnosis::Lifecycle& vm);
+
+ private:
+  struct Disk {
+    DomId domid = 0;
+    std::string id;
+    std::string image, device_number;  ///< Empty if unknown.
+  };
+
+  /// Returns "" if the node is missing, or the history lacks part of its value.
+  [[nodiscard]] std::string read(const std::string& path) const;
+  [[nodiscard]] Result<std::vector<Disk>> writable_disks(DomId host) const;
+  [[nodiscard]] bool can_write(DomId domid) const;
+
+  store::reader::TreeView tree_;
+  std::map<DomId, std::vector<Disk>> disks_;  ///< By backend domain.
+};
+
+}  // namespace vxs::tools
