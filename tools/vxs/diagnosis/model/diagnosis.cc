@@ -6,10 +6,12 @@
 #include <map>
 #include <ranges>
 #include <tuple>
+#include <utility>
 
 #include "store/base/plural.hh"
 #include "tools/vxs/diagnosis/model/evidence.hh"
 #include "tools/vxs/diagnosis/model/permission.hh"
+#include "tools/vxs/diagnosis/model/refusals.hh"
 #include "tools/vxs/diagnosis/model/silence.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 #include "tools/vxs/diagnosis/model/vm_rules.hh"
@@ -20,6 +22,10 @@ namespace {
 
 bool is_crash(const Finding& finding) {
   return finding.cause == Cause::kGuestCrashed || finding.cause == Cause::kCrashLoop;
+}
+
+bool is_refusal(const Finding& finding) {
+  return finding.cause == Cause::kQuotaExceeded || finding.cause == Cause::kPermissionDenied;
 }
 
 /// Puts the root cause first: failures before doubts and waits, explicit errors before silences,
@@ -33,9 +39,11 @@ void rank_findings(const Lifecycle& vm, std::vector<Finding>& findings) {
   };
   const auto explains_crash = [&](const Finding& finding) {
     const DeviceRecord* const device = device_of(finding);
-    const bool is_vital = device == nullptr ? finding.cause == Cause::kDeviceModelFailed
-                                            : device->device_class == "vbd" &&
-                                                  (device->connected_at || !device->is_hotplugged);
+    const bool is_vital =
+        device == nullptr
+            ? finding.cause == Cause::kDeviceModelFailed ||
+                  (is_refusal(finding) && vm.device_model.domid != 0)
+            : device->device_class == "vbd" && (device->connected_at || !device->is_hotplugged);
     return is_vital && vm.cutoff.at.time_us - finding.at.time_us < 2 * kBootTime;
   };
   // A device that was never in use cannot have caused a later failure.
@@ -126,18 +134,23 @@ void add_shared_disk(const Lifecycle& vm, const DeviceRecord& device,
                                .at = device.created_at};
 }
 
+/// A stub domain closes its devices when the guest unplugs the emulated ones.
+bool is_closed_by_frontend(const Finding& finding) {
+  return finding.cause == Cause::kDisconnected && finding.is_silence;
+}
+
 /// Adds a finding of the stub domain to those of its guest.
 void inherit(Diagnosis& diagnosis, Finding finding) {
   const Lifecycle& vm = diagnosis.vm;
   // The guest's own rules cover the creation of its stub domain, and the loss of a running one.
   if (finding.device.empty() && (!is_crash(finding) || vm.device_model.running_at)) return;
-  // A stub domain closes its devices when the guest unplugs the emulated ones.
-  const bool is_unplugged = finding.cause == Cause::kDisconnected && finding.is_silence;
-  if (is_unplugged || finding.cause == Cause::kWaiting || finding.at.seq >= vm.cutoff.at.seq)
+  if (is_closed_by_frontend(finding) || finding.cause == Cause::kWaiting ||
+      finding.at.seq >= vm.cutoff.at.seq)
     return;
   finding.headline = fmt::format("depends on stub domain {}, which {}",
                                  vm.label_of(vm.device_model.domid), finding.headline);
-  if (finding.cause != Cause::kHistoryIncomplete) finding.cause = Cause::kDeviceModelFailed;
+  if (finding.cause != Cause::kHistoryIncomplete && !is_refusal(finding))
+    finding.cause = Cause::kDeviceModelFailed;
   finding.device.clear();
   diagnosis.findings.push_back(std::move(finding));
 }
@@ -231,9 +244,9 @@ void add_notes(Diagnosis& diagnosis) {
   // Guests routinely try to read nodes that they may not read.
   std::map<std::string, std::pair<std::uint64_t, const RefusedRequest*>> refusals;
   for (const RefusedRequest& refusal : vm.refusals) {
-    const bool is_routine =
+    const bool is_probe =
         refusal.quota.empty() && (refusal.request == "READ" || refusal.request == "DIRECTORY");
-    if (refusal.stamp.actor.domid != vm.domid || is_routine) continue;
+    if (refusal.stamp.actor.domid != vm.domid || is_probe) continue;
     auto& [count, last] = refusals[refusal.quota];
     count += refusal.count;
     last = &refusal;
@@ -267,6 +280,11 @@ void add_notes(Diagnosis& diagnosis) {
     diagnosis.notes.emplace_back(
         "the guest cannot write control/shutdown, so it cannot acknowledge a request to shut down "
         "or suspend");
+  if (!diagnosis.findings.empty() && !vm.ended_at && vm.anchors.contains(vm.domid) &&
+      !vm.exists_now(vm.domid))
+    diagnosis.notes.emplace_back(
+        "this domain has ended since, so its domid, name and log files may now belong to another "
+        "VM");
   if (vm.has_expired_start)
     diagnosis.notes.push_back(
         fmt::format("older history is missing, so the changes of this VM up to #{} are unknown",
@@ -353,6 +371,31 @@ void Diagnosis::restrict_to(const std::set<std::string>& device_names) {
   std::erase_if(operations, [&](const Operation& operation) {
     return !operation.device.empty() && !device_names.contains(operation.device);
   });
+}
+
+void Diagnosis::excuse_stub_domain(bool has_guest_failed) {
+  for (Finding& finding : std::exchange(findings, {})) {
+    const auto device = std::ranges::find(devices, finding.device,
+                                          [](const Device& each) { return each.record.name(); });
+    const bool has_just_closed = finding.cause == Cause::kWaiting && device != devices.end() &&
+                                 device->wait && device->wait->phase == Phase::kReconnect &&
+                                 device->wait->component == Component::kFrontend;
+    if (!has_just_closed && !is_closed_by_frontend(finding)) {
+      if (has_guest_failed || finding.verdict != Verdict::kFailed) {
+        findings.push_back(std::move(finding));
+        continue;
+      }
+      notes.push_back(fmt::format("this stub domain {}, which did not affect its guest: {}",
+                                  finding.headline, finding.message));
+    }
+    std::erase_if(operations, [&](const Operation& operation) {
+      return operation.device == finding.device && operation.verdict != Verdict::kHealthy;
+    });
+    if (device == devices.end()) continue;
+    device->outcome = Outcome::kNotNeeded;
+    device->wait.reset();
+  }
+  if (findings.empty()) wait.reset();
 }
 
 Verdict Diagnosis::verdict() const {
@@ -472,6 +515,9 @@ Diagnosis diagnose(const InstanceHistory& history, std::span<const Finding> stub
     if (devices[i].finding) diagnosis.findings.push_back(*std::move(devices[i].finding));
   }
   for (const Finding& finding : stub_findings) inherit(diagnosis, finding);
+  for (Finding& finding : diagnosis.findings) {
+    if (finding.hint.empty()) finding.hint = "Read " + toolstack_log(vm);
+  }
   rank_findings(vm, diagnosis.findings);
   find_phase(diagnosis);
   add_earlier_failures(diagnosis, devices);

@@ -11,6 +11,7 @@
 #include "store/base/text.hh"
 #include "store/xen/device.hh"
 #include "store/xen/paths.hh"
+#include "tools/vxs/context/suggested_command.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 
@@ -19,13 +20,22 @@ namespace {
 
 constexpr std::size_t kMaxAttachments = 512;
 constexpr std::size_t kMaxRequests = 16;
-constexpr std::size_t kMaxRefusals = 256;
+constexpr std::size_t kMaxRefusalsPerDomain = 512;
 constexpr std::size_t kMaxVmSteps = 64;
 
 template <typename T>
 void append_bounded(std::vector<T>& items, T item, std::size_t limit) {
   if (items.size() == limit) items.erase(items.begin());
   items.push_back(std::move(item));
+}
+
+void append_refusal(std::vector<RefusedRequest>& refusals, RefusedRequest refusal) {
+  const auto domid_of = [](const RefusedRequest& other) { return other.stamp.actor.domid; };
+  const DomId domid = domid_of(refusal);
+  if (static_cast<std::size_t>(std::ranges::count(refusals, domid, domid_of)) ==
+      kMaxRefusalsPerDomain)
+    refusals.erase(std::ranges::find(refusals, domid, domid_of));
+  refusals.push_back(std::move(refusal));
 }
 
 void keep_first(std::optional<Stamp>& first, const Stamp& stamp) {
@@ -128,8 +138,9 @@ class Replayer {
       if (is_guest(stamp)) mark_guest_started(stamp);
       if (refusal->is_omission()) {
         if (!vm_.ended_at) vm_.omitted_refusals += refusal->count;
+        append_refusal(vm_.omissions, {*std::move(refusal), stamp});
       } else if (refusal->is_denial() || !refusal->quota.empty()) {
-        append_bounded(vm_.refusals, {*std::move(refusal), stamp}, kMaxRefusals);
+        append_refusal(vm_.refusals, {*std::move(refusal), stamp});
       }
     } else if (stamp.actor.domid != vm_.domid) {
       apply_event_of_other_domain(event, stamp);
@@ -173,6 +184,10 @@ class Replayer {
 
   void apply_event_of_other_domain(const store::DomainEvent& event, const Stamp& stamp) {
     const DomId domid = stamp.actor.domid;
+    // A stub domain is never restarted, so this is an unrelated guest with its domid.
+    if (event.op == store::Op::kIntroduced && domid == vm_.device_model.domid &&
+        vm_.device_model.running_at)
+      return;
     if (event.op == store::Op::kResumed || event.op == store::Op::kIntroduced) {
       vm_.lost_domains.erase(domid);
     } else if (event.op == store::Op::kReleased) {
@@ -539,12 +554,13 @@ bool Lifecycle::is_short_run() const {
 std::string Lifecycle::operand_of(DomId domain) const {
   const auto found = anchors.find(domain);
   if (found == anchors.end() || !has_times) return fmt::format("dom{}", domain);
-  return fmt::format("dom{}@{}", domain, found->second.seq);
+  return tools::instance_operand(domain, found->second.seq);
 }
 
 bool Lifecycle::exists_now(DomId domain) const {
   const auto found = anchors.find(domain);
-  return found != anchors.end() && found->second.exists_now;
+  return found != anchors.end() && found->second.exists_now &&
+         (domain == domid ? !ended_at : !lost_domains.contains(domain));
 }
 
 std::string Lifecycle::label_of(DomId domain) const {
