@@ -17,6 +17,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/text.hh"
+#include "store/xen/device.hh"
 
 namespace vxs::replication {
 namespace {
@@ -155,10 +156,7 @@ std::optional<std::string> sysfs_directory(const DiskNodes& disk, const std::str
 }
 
 std::optional<std::string> identity_or_location(const DiskNodes& disk, const std::string& root) {
-  std::string_view target = disk.params;
-  for (const std::string_view format : {"aio:", "qcow:", "qcow2:", "qed:", "vhd:"}) {
-    if (consume_prefix(target, format)) break;
-  }
+  const std::string_view target = xen::disk_image(disk.params);
   if (target.empty()) return std::nullopt;
   const auto device = sysfs_directory(disk, root);
   if (auto identity = device ? hardware_identity(*device) : std::nullopt) return identity;
