@@ -103,7 +103,7 @@ class UpdateVisitor {
 
 std::string domain_file_path(DomId domid) {
   const std::string name = std::to_string(domid);
-  return ".special/domains/" + bucket_name(name) + '/' + name;
+  return std::string(kDomainFilesPath) + '/' + bucket_name(name) + '/' + name;
 }
 
 std::optional<DomId> affected_domain(const StateChange& change) noexcept {

@@ -22,6 +22,7 @@ struct DomainSnapshot {
   bool is_shut_down = false;
 };
 
+inline constexpr std::string_view kDomainFilesPath = ".special/domains";
 /// Returns the Git path of a domain's file, such as ".special/domains/~0xx/1".
 [[nodiscard]] std::string domain_file_path(DomId domid);
 

@@ -5,8 +5,10 @@
 #include <algorithm>
 
 #include "protocol/escape.hh"
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/base/text.hh"
+#include "store/history/format/domain_file.hh"
 #include "store/history/format/git_path.hh"
 #include "store/history/format/placeholders.hh"
 #include "store/history/format/redaction.hh"
@@ -146,6 +148,25 @@ Result<std::string> TreeView::read_file(std::string_view git_path) const {
     id = entry->id;
   }
   return repository_->blob(id);
+}
+
+Result<std::vector<DomId>> TreeView::introduced_domains() const {
+  std::vector<DomId> domids;
+  ObjectId id = root_;
+  for (std::string_view path = kDomainFilesPath; !path.empty();) {
+    const auto directory = VXS_TRY(repository_->tree(id));
+    const auto entry = find_entry(directory, consume_until(path, '/'));
+    if (!entry) return domids;
+    id = entry->id;
+  }
+  const auto buckets = VXS_TRY(child_containers(*repository_, id));
+  for (const ChildContainer& bucket : buckets) {
+    const auto files = VXS_TRY(repository_->tree(bucket.tree));
+    (void)for_each_entry(files, [&](const TreeEntry& file) {
+      if (const auto domid = parse_integer<DomId>(file.name)) domids.push_back(*domid);
+    });
+  }
+  return domids;
 }
 
 Result<NodeMeta> TreeView::meta(const HistoryNode& node) const {

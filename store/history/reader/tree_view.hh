@@ -51,6 +51,8 @@ class TreeView {
   [[nodiscard]] Result<std::vector<HistoryChild>> children_in_order(const HistoryNode& node) const;
   /// Reads a file that does not represent a node. Returns "" if it does not exist.
   [[nodiscard]] Result<std::string> read_file(std::string_view git_path) const;
+  /// Returns the domains that have been introduced and not released, even if they have no nodes.
+  [[nodiscard]] Result<std::vector<DomId>> introduced_domains() const;
 
  private:
   const Repository* repository_;

@@ -78,6 +78,11 @@ class InstanceScanner {
     VXS_TRY(find_named_domids(newest));
     const auto existing = VXS_TRY(selected_domain_paths(newest.tree));
     for (const auto& [domid, node] : existing) pending(domid).is_vm = true;
+    const auto introduced =
+        VXS_TRY(reader::TreeView(repository_, newest.tree).introduced_domains());
+    for (const DomId domid : introduced) {
+      if (selects(domid)) pending(domid).is_vm = true;
+    }
     Result<void> status;
     VXS_TRY(reader::walk_index_parts(
         repository_, newest.id,
