@@ -1,8 +1,10 @@
-// usage: guest-relay MACHINE_DIRECTORY DOMID
+// usage: guest-relay MACHINE_DIRECTORY DOMID [hold]
 //
 // A guest for the Python tests. It creates the domain and prints its store port. It then relays
 // each request from the socket on standard input to the ring, and returns the reply. It destroys
 // the domain when the socket is closed.
+//
+// With `hold`, it only maps a page of an existing domain until its input ends.
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -40,10 +42,16 @@ void relay(vxs::support::FakeGuest& guest) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  if (argc != 3) return 2;
+  if (argc != 3 && argc != 4) return 2;
   std::signal(SIGPIPE, SIG_IGN);  // the daemon may be killed at any time
   vxs::fakexen::Machine machine(argv[1]);
   const auto domid = static_cast<std::uint32_t>(std::stoul(argv[2]));
+  if (argc == 4) {
+    if (!machine.map_page(domid, true)) return 1;
+    std::cout << "mapped\n" << std::flush;
+    std::cin.get();
+    return 0;
+  }
   vxs::fakexen::Uuid handle{};
   std::memcpy(handle.data(), &domid, sizeof domid);
   std::cout << machine.create_domain(domid, handle).value().store_port << '\n' << std::flush;

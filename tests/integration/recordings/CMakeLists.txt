@@ -7,6 +7,10 @@ vxs_add_test(recordings_boundary
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/boundary_test.py
   RUNS vxs)
 
+vxs_add_test(recordings_durations
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/duration_test.py
+  RUNS vxs)
+
 vxs_add_test(recordings_ingest
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/ingest_test.py
   RUNS vxs)

@@ -99,6 +99,10 @@ vxs_add_test(git_as_owner
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/git_as_owner_test.py
   RUNS vxs)
 
+vxs_add_test(leftovers
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/leftovers_test.py
+  RUNS simulated_host)
+
 vxs_add_test(report_file
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/report_file_test.py
   RUNS simulated_host vxs)

@@ -4,6 +4,7 @@ vxs_test(vxs_test
     diagnosis/healthy_test.cc
     diagnosis/node_role_test.cc
     diagnosis/scenario.cc
+    diagnosis/teardown_test.cc
     diagnosis/vm_rules_test.cc
     graph_layout_test.cc
     web/server_test.cc

@@ -1,0 +1,109 @@
+"""Tests zombie domains, live domains without nodes, and shared disks."""
+
+import json
+import os
+import signal
+import subprocess
+import unittest
+
+from simulated_host import BUILD, DAY, MINUTE, SimulatedHost
+from wire_client import Type
+
+
+class LeftoversTest(unittest.TestCase):
+    def setUp(self):
+        self.host = self.enterContext(SimulatedHost())
+        self.host.boot()
+        self.a, self.b = self.host.start_vm("a"), self.host.start_vm("b")
+
+    def zombies(self):
+        metrics = self.host.vxs("metrics").stdout
+        count = int(metrics.split("\nvxenstored_zombie_domains ")[1].split()[0])
+        self.assertIn(f'{{problem="zombie-domains"}} {min(count, 1)}', metrics)
+        return count
+
+    def test_zombie_is_reported_until_it_is_freed_even_after_a_restart(self):
+        command = [BUILD / "tests/bin/guest-relay", self.host.run_dir / "machine", "1", "hold"]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+            self.assertTrue(holder.stdout.readline())
+            self.host.advance(5 * MINUTE)
+            self.host.destroy_vm(self.a)
+            self.host.destroy_vm(self.b)
+            self.assertEqual(self.zombies(), 0)
+            self.host.advance(MINUTE)
+            self.assertIn("1 released domain (dom1)", self.host.vxs("status").stdout)
+            pid = self.host.status()["pid"]
+            os.kill(pid, signal.SIGKILL)
+            self.host.wait_for(lambda status: status["pid"] != pid, "the daemon has restarted")
+            self.host.advance(MINUTE)
+            self.assertEqual(self.zombies(), 1)
+        self.assertEqual(self.zombies(), 0)
+
+    def test_guest_cannot_hide_a_released_domain(self):
+        self.host.client.call(Type.RELEASE, 1)
+        self.b.call(Type.SET_PERMS, "data", "n2", "r1")
+        self.host.advance(MINUTE)
+        self.assertEqual(self.zombies(), 1)
+
+    def causes(self, *options):
+        self.host.sync()
+        lines = self.host.vxs("--json", *options, check=False).stdout.splitlines()
+        return {each["domid"]: each["cause"]["kind"] for each in map(json.loads, lines) if each.get("cause")}
+
+    def test_domain_without_nodes_is_still_listed(self):
+        self.host.client.call(Type.RM, self.a.home)
+        self.host.sync()
+        self.host.advance(3 * DAY)
+        self.host.write("/later", 1)
+        self.assertEqual(self.causes("why"), {1: "nodes_removed"})
+        self.assertNotIn("destroyed", self.host.vxs("vms").stdout)
+
+    def attach(self, guest, params="/srv/1.img", kind="vbd", backend=0):
+        front = f"{guest.home}/device/vbd/51712"
+        back = f"/local/domain/{backend}/backend/{kind}/{guest.domid}/51712"
+        for directory in front, back, f"/libxl/{guest.domid}/device/vbd/51712":
+            for key, value in {"backend": back, "params": params, "mode": "w", "online": 1, "state": 4}.items():
+                self.host.write(f"{directory}/{key}", value)
+        return back
+
+    def sharers(self):
+        return {domid for domid, kind in self.causes("why").items() if kind == "disk_shared"}
+
+    def test_shared_disk_and_its_exceptions(self):
+        self.attach(self.a)
+        back = self.attach(self.b, "aio:/srv/1.img", "qdisk")
+        self.assertEqual(self.sharers(), {1, 2})
+        report = self.host.dir / "report.tar.gz"
+        self.host.vxs("report", "a", "-o", report)
+        self.assertEqual(self.causes("-R", report, "why", "dom1"), {1: "disk_shared"})
+        home = self.b.home
+        for path, value, original in ((f"{back}/mode", "r", "w"), (f"{back}/mode", "w!", "w"),
+                                      (f"{home}/name", "a--incoming", "b"), (f"{home}/name", "a--migratedaway", "b"),
+                                      (f"{home}/target", 1, "")):
+            self.host.write(path, value)
+            self.assertEqual(self.sharers(), set(), value)
+            self.host.write(path, original)
+        self.assertEqual(self.sharers(), {1, 2})
+        self.host.destroy_vm(self.b)  # This leaves the backend behind.
+        self.assertEqual(self.sharers(), set())
+
+    def test_redacted_paths_are_not_compared_but_device_numbers_are(self):
+        backends = [self.attach(guest, f"rbd:db:key={guest.domid}") for guest in (self.a, self.b)]
+        self.assertEqual(self.sharers(), set())
+        for back in backends:
+            self.host.write(f"{back}/physical-device", "fd:1")
+        self.assertEqual(self.sharers(), {1, 2})
+
+    def test_driver_domain_has_its_own_paths_and_cannot_forge_a_writer(self):
+        driver = self.host.start_vm("storage")
+        self.attach(self.a, backend=driver.domid)
+        self.attach(self.b)
+        for key, value in {"params": "/srv/1.img", "mode": "w", "state": 4}.items():
+            self.host.write(f"{driver.home}/backend/vbd/2/51712/{key}", value)
+        self.assertEqual(self.sharers(), set())
+        self.attach(self.host.start_vm("c"), backend=driver.domid)
+        self.assertEqual(self.sharers(), {1, 4})
+
+
+if __name__ == "__main__":
+    unittest.main()
