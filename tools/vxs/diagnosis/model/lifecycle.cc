@@ -52,6 +52,7 @@ class Replayer {
     vm_.anchors = history.anchors;
     vm_.previous_run = history.previous_run;
     vm_.short_runs = history.short_runs;
+    vm_.shared_disks = history.shared_disks;
     vm_.seems_restored = vm_.previous_run && vm_.previous_run->is_saved && !history.is_partial;
     vm_.until_us = history.until_us;
     vm_.has_times = history.has_times;
@@ -75,6 +76,8 @@ class Replayer {
     if (record.is_host_reboot) {
       if (!vm_.ended_at) vm_.ended_by_host_reboot = true;
       end(stamp, "host reboot");
+      is_released_by_reboot_ = !released_at_;
+      keep_first(released_at_, stamp);
       return;
     }
     if (record.is_lossy && !vm_.ended_at) vm_.is_partial = vm_.is_filtered = true;
@@ -101,6 +104,7 @@ class Replayer {
     find_teardown();
     infer_running_device_model();
     find_cutoff();
+    require_release();
     return std::move(vm_);
   }
 
@@ -147,8 +151,10 @@ class Replayer {
     } else if (stamp.actor.domid != vm_.domid) {
       apply_event_of_other_domain(event, stamp);
     } else if (event.op == store::Op::kIntroduced) {
+      is_introduced_ = true;
       reach(vm_.built_at, stamp, "domain", "built");
     } else if (event.op == store::Op::kReleased) {
+      keep_first(released_at_, stamp);
       end(stamp, "destroyed");
     } else if (event.op == store::Op::kResumed) {
       vm_.shut_down_at.reset();
@@ -191,7 +197,7 @@ class Replayer {
     if (event.op == store::Op::kResumed || event.op == store::Op::kIntroduced) {
       vm_.lost_domains.erase(domid);
     } else if (event.op == store::Op::kReleased) {
-      vm_.lost_domains.try_emplace(domid, DomainLoss{stamp});
+      vm_.lost_domains.try_emplace(domid, DomainLoss{stamp}).first->second.is_alive = false;
     } else if (event.op == store::Op::kShutdown) {
       vm_.lost_domains.try_emplace(domid,
                                    DomainLoss{stamp, store::kShutdownReasons.parse(event.detail)});
@@ -271,13 +277,9 @@ class Replayer {
     }
   }
 
-  /// xl marks both sides of a migration with a suffix of the name.
   void apply_name(const std::string& name, const Stamp& stamp) {
-    const auto side = [](std::string_view text) {
-      if (text.ends_with("--incoming")) return Migration::kIncoming;
-      return text.ends_with("--migratedaway") ? Migration::kOutgoing : Migration::kNone;
-    };
-    if (side(name) != side(vm_.name)) set_migration(side(name), stamp);
+    const Migration side = migration_of_name(name);
+    if (side != migration_of_name(vm_.name)) set_migration(side, stamp);
     if (vm_.first_name.empty()) vm_.first_name = name;
     vm_.name = name;
   }
@@ -320,7 +322,8 @@ class Replayer {
   void apply_removal(const NodeRole& role, const std::string& path, const Stamp& stamp) {
     if (role.kind == Kind::kBackend && role.key.empty()) removed_backends_.push_back(path);
     if (role.kind == Kind::kDomain && role.domid != vm_.domid && role.key.empty())
-      vm_.lost_domains.try_emplace(role.host_domid, DomainLoss{stamp});
+      vm_.lost_domains.try_emplace(role.host_domid,
+                                   DomainLoss{.at = stamp, .is_alive = expects_release()});
     if (role.kind == Kind::kDomain && role.domid == vm_.domid) {
       if (role.key == "control/shutdown") {
         apply_control("", stamp);
@@ -334,6 +337,7 @@ class Replayer {
     }
     if (protocol::is_within(domain_path_, path)) {
       keep_first(vm_.removed_at, stamp);
+      if (stamp.actor.is_daemon) keep_first(released_at_, stamp);  // The domid was reused.
       end(stamp, "destroyed");
     }
     for (DeviceRecord& device : vm_.devices) {
@@ -410,7 +414,8 @@ class Replayer {
     if (!found->state.is_detaching || found->state.frontend != Xenbus::kAbsent) return &*found;
     if (is_frontend && change.kind == store::ChangeKind::kCreate)
       return add_device(device_class, role.device_id, stamp);
-    return found->state.is_removed() ? nullptr : &*found;
+    // udev and xenopsd can run a script after the device has been removed.
+    return found->state.is_removed() && role.key != "hotplug-error" ? nullptr : &*found;
   }
 
   DeviceRecord* add_device(std::string_view device_class, std::string_view id, const Stamp& stamp) {
@@ -474,6 +479,23 @@ class Replayer {
 
   // The end of the domain.
 
+  /// Whether the history would show the destruction of a domain.
+  [[nodiscard]] bool expects_release() const { return is_introduced_ && vm_.has_shutdown_events; }
+
+  /// The removal of the domain path counts as the end only if the release follows promptly.
+  void require_release() {
+    const std::optional<Stamp>& removal = vm_.removed_at;
+    if (!expects_release() || !removal ||
+        (released_at_ && released_at_->time_us - removal->time_us < kReactionTime))
+      return;
+    vm_.has_outlived_nodes = true;
+    std::erase_if(vm_.steps, [&](const Step& step) { return step.stamp.seq == removal->seq; });
+    add_step(*removal, "nodes", "removed");
+    vm_.ended_at.reset();
+    vm_.ended_by_host_reboot = is_released_by_reboot_;
+    if (released_at_) end(*released_at_, is_released_by_reboot_ ? "host reboot" : "destroyed");
+  }
+
   /// Moves `teardown_at` back to the first device that was detached to destroy the domain.
   void find_teardown() {
     if (vm_.ended_at && (!vm_.teardown_at || vm_.ended_at->seq < vm_.teardown_at->seq))
@@ -532,6 +554,8 @@ class Replayer {
 
   Lifecycle vm_;
   std::string domain_path_;
+  std::optional<Stamp> released_at_;
+  bool is_introduced_ = false, is_released_by_reboot_ = false;
   std::vector<std::string> removed_backends_;  ///< By the current record.
   Migration identity_migration_ = Migration::kNone;
   bool has_type_ = false, has_hvmloader_ = false;
@@ -573,7 +597,7 @@ std::string Lifecycle::label_of(DomId domain) const {
 Stamp Lifecycle::last_setup_step() const {
   const Stamp* last = &created_at;
   const auto consider = [&](const Stamp& stamp) {
-    if (stamp.seq > last->seq) last = &stamp;
+    if (stamp.seq > last->seq && !is_after_stop(stamp)) last = &stamp;
   };
   for (const auto* const milestone :
        {&built_at, &console_added_at, &device_model.started_at, &device_model.running_at,
@@ -584,7 +608,7 @@ Stamp Lifecycle::last_setup_step() const {
     for (const DeviceStep& step : device.steps) {
       const bool is_setup = !device.is_hotplugged && !step.state.is_detaching &&
                             step.state.frontend <= Xenbus::kInitialising &&
-                            !step.state.was_connected;
+                            !is_closing(step.state.backend) && !step.state.was_connected;
       if (!is_setup ||
           (device.backend_removed_at && step.stamp.seq >= device.backend_removed_at->seq))
         break;
@@ -598,23 +622,34 @@ std::optional<Stamp> Lifecycle::last_guest_step() const {
   std::optional<Stamp> last = guest_started_at;
   for (const DeviceRecord& device : devices) {
     if (last && device.connected_at && !device.is_hotplugged &&
-        device.connected_at->seq > last->seq)
+        device.connected_at->seq > last->seq && !is_after_stop(*device.connected_at))
       last = device.connected_at;
     if (!last || device.device_class != "vbd" || device.is_hotplugged) continue;
     // A boot loader closes its disks when it starts the kernel.
     for (const DeviceStep& step : device.steps) {
       if (!step.state.was_connected && !step.state.is_detaching &&
-          step.stamp.actor.domid == domid && step.stamp.seq > last->seq)
+          step.stamp.actor.domid == domid && step.stamp.seq > last->seq &&
+          !is_after_stop(step.stamp))
         last = step.stamp;
     }
   }
   return last;
 }
 
+bool Lifecycle::is_after_stop(const Stamp& stamp) const {
+  return (shut_down_at && stamp.seq > shut_down_at->seq) ||
+         (teardown_at && stamp.seq > teardown_at->seq);
+}
+
 bool Lifecycle::is_current(const DeviceRecord& device) const {
   return std::none_of(&device + 1, devices.data() + devices.size(), [&](const DeviceRecord& later) {
     return later.device_class == device.device_class && later.id == device.id;
   });
+}
+
+Migration migration_of_name(std::string_view name) noexcept {
+  if (name.ends_with("--incoming")) return Migration::kIncoming;
+  return name.ends_with("--migratedaway") ? Migration::kOutgoing : Migration::kNone;
 }
 
 Lifecycle replay(const InstanceHistory& history) {

@@ -41,6 +41,7 @@ struct DeviceModel {
 struct DomainLoss {
   Stamp at;
   std::optional<ShutdownReason> reason{};  ///< Not set if the domain was destroyed.
+  bool is_alive = false;                   ///< Only its domain path was removed.
 };
 
 struct RefusedRequest : store::Refusal {
@@ -111,6 +112,8 @@ struct Lifecycle {
   std::optional<Stamp> ended_at;     ///< The domain was released, or its path was removed.
   std::optional<Stamp> removed_at;   ///< The domain path was removed.
   bool ended_by_host_reboot = false;
+  /// The domain is known to have existed after `removed_at`. Only its release then ends it.
+  bool has_outlived_nodes = false;
   Cutoff cutoff;
 
   /// Every attachment, oldest first, up to a limit. A device that was reattached occurs repeatedly.
@@ -127,6 +130,7 @@ struct Lifecycle {
   std::map<DomId, DomainAnchor> anchors;
   std::optional<EarlierRun> previous_run;
   std::vector<EarlierRun> short_runs;
+  std::vector<SharedDisk> shared_disks;
   std::int64_t until_us = 0;
   bool has_times = true, has_shutdown_events = true, is_partial = false, has_expired_start = false;
   bool is_filtered = false;
@@ -158,9 +162,14 @@ struct Lifecycle {
   [[nodiscard]] Stamp last_setup_step() const;
   /// Returns the last step that the guest took to connect a device, or `guest_started_at`.
   [[nodiscard]] std::optional<Stamp> last_guest_step() const;
+  /// Whether a change follows the guest's shutdown or the first step of the teardown.
+  [[nodiscard]] bool is_after_stop(const Stamp& stamp) const;
   /// Returns false if the device was attached again later.
   [[nodiscard]] bool is_current(const DeviceRecord& device) const;
 };
+
+/// xl marks both sides of a migration with a suffix of the name.
+[[nodiscard]] Migration migration_of_name(std::string_view name) noexcept;
 
 [[nodiscard]] Lifecycle replay(const InstanceHistory& history);
 
