@@ -91,6 +91,29 @@ start_guest() { # NAME [XL_SETTING...]
   check_guest "$1"
 }
 
+# hold_page NAME: a process maps the guest's console page, as a stuck backend would. Xen cannot free
+# the domain until that process, $holder, exits.
+hold_page() {
+  local id
+  id=$(domid "$1")
+  python3 - "$id" "$(store read "/local/domain/$id/console/ring-ref")" >"/run/holder.$id" 2>&1 <<'END' &
+import ctypes, mmap, signal, sys
+xen = ctypes.CDLL("libxenforeignmemory.so.1")
+xen.xenforeignmemory_open.restype = xen.xenforeignmemory_map.restype = ctypes.c_void_p
+handle = ctypes.c_void_p(xen.xenforeignmemory_open(None, 0))
+frame = ctypes.c_ulong(int(sys.argv[2]))
+if xen.xenforeignmemory_map(handle, int(sys.argv[1]), mmap.PROT_READ, ctypes.c_size_t(1),
+                            ctypes.byref(frame), None):
+    print("mapped", flush=True)
+    signal.pause()
+END
+  # shellcheck disable=SC2034  # used by the caller
+  holder=$!
+  check "a page of $1 is mapped" within 60 grep -qx mapped "/run/holder.$id"
+}
+is_zombie() { matches "$(xl list)" "^\(null\) +$1 .* [-a-z]{5}d "; } # DOMID
+is_freed() { lacks "$(xl list)" "^[^ ]+ +$1 "; }                     # DOMID
+
 # ---- A long-lived socket client, like xenconsoled or libvirtd ----
 
 start_client() {

@@ -105,16 +105,21 @@ file_matches() { [ -e "$1" ] && [[ $(<"$1") =~ $2 ]]; } # FILE REGEX
 xl() { command xl "$@"; }
 store() { "xenstore-$1" "${@:2}"; }
 
-# fails REGEX COMMAND...: the command must fail, for the reason that REGEX describes.
-fails() {
-  local status=0 file=/run/output.$BASHPID
+# reports REGEX COMMAND...: the command's output must match REGEX. Sets $output and $status.
+reports() {
+  local file=/run/output.$BASHPID
+  status=0
   echo "\$ ${*:2}"
   "${@:2}" >"$file" 2>&1 || status=$?
   output=$(<"$file")
   echo "$output"
   echo "$output" >/run/last-failure
-  check 'the command fails' test $status != 0
   check "it reports '$1'" matches "$output" "$1"
+}
+# fails REGEX COMMAND...: the command must fail, for the reason that REGEX describes.
+fails() {
+  reports "$@"
+  check 'the command fails' test "$status" != 0
 }
 
 # initramfs FILE BOOT_SCRIPT [ARCHIVE...]: the guest runs BOOT_SCRIPT; see guest-init.
