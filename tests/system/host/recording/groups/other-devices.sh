@@ -11,16 +11,14 @@ unserved_keyboard() {
   mark unserved-keyboard.failed vm150
 }
 
-# QEMU is the backend, but xl starts it only because of the disk.
+# xl does not start QEMU for a share, so there is no backend either.
 no_9pfs_driver() {
   install_qemu
   mkdir /srv/share
-  start vm151 "p9=['tag=share,security_model=none,path=/srv/share']" \
-    "disk=['format=raw,vdev=xvda,backendtype=qdisk,target=$(image vm151)']"
-  check_connected vm151 "$xvda"
+  start vm151 "p9=['tag=share,security_model=none,path=/srv/share']"
   pause 300
   guest vm151 'test -e /sys/bus/xen/devices/9pfs-0 && ! test -e /sys/bus/xen/devices/9pfs-0/driver'
-  check_state vm151 9pfs/0 1 2
+  check_state vm151 9pfs/0 1 1
   mark no-9pfs-driver.failed vm151
 }
 
