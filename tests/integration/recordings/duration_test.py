@@ -1,12 +1,12 @@
 """Checks that no revision of a recording gives a negative duration."""
 
 import json
+import os
 import unittest
 
 import why_test
-from long_run import quick_or_full
 
-STRIDE = quick_or_full(151, 1)
+STRIDE = int(os.environ.get("VXS_STRIDE", 151))
 NEGATIVE = r'[ +]-[\d.]+ (ms|s|min|h|d)\b|": ?-\d'
 # Text shows a negative duration as zero. Only a trace log, which has whole seconds, has real zeros.
 CLAMPED = r"|(ran for|running for|stopped|gave up after) 0\.0 ms"

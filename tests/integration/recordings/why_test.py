@@ -46,6 +46,8 @@ def revision(time_us):
 def mismatches(label, diagnosis):
     """Returns the ways in which a diagnosis differs from the truth."""
     truth, cause = TRUTH[label], CAUSES.get(label)
+    if cause and cause["limit"] == "status":
+        return [] if cause["phrase"] in diagnosis["summary"] else [f"mentions '{cause['phrase']}'"]
     verdict = "unknown" if cause and cause["limit"] == "unknown" else truth["verdict"]
     found = diagnosis["cause"] or {}
     checks = {
