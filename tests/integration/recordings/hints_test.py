@@ -106,8 +106,9 @@ class HintsTest(unittest.TestCase):
                 self.load(path)
                 checker = HintChecker(self, ["vxs", "--repository", self.repository])
                 checker.check_overview()
-                if number % STRIDE == 0:
-                    checker.check_errors()
+                if number % STRIDE != 0 and not path.name.startswith(("host-reboot", "refusals")):
+                    continue
+                checker.check_errors()
                 marks = path.with_name(path.name.split(".")[0] + ".marks")
                 for vm, time in list(read_marks(marks).values())[::-STRIDE] if marks.exists() else ():
                     at = "--at", revision(time)

@@ -120,6 +120,29 @@ TEST(FailedDevice, QuotaOutranksTheErrorThatItCauses) {
   EXPECT_THAT(vm.text(), AllOf(HasSubstr("'nodes' quota of 1000"), HasSubstr("vxs ls dom5: --at")));
 }
 
+TEST(FailedDevice, DroppedWatchEventExplainsSilenceAndCrash) {
+  Scenario vm;
+  vm.create().add_vbd().ready_vbd().after(3).refuse({"WATCH_EVENT", "ENOMEM", "", "memory", 9});
+  EXPECT_THAT(vm.text(), AllOf(HasSubstr("is starting"), HasSubstr("'memory' quota")));
+  EXPECT_EQ(vm.after(5).shut_down("crash").result(), "failed xvda quota_exceeded");
+}
+
+TEST(FailedDevice, RefusalForAnotherClientDoesNotChangeTheVerdict) {
+  Scenario vm;
+  vm.run().use_driver_domain().add_vif(1);
+  vm.refuse({"WRITE", "ENOSPC", "/local/domain/1/backend/vif/9/1/a", "nodes", 1000}, 1);
+  EXPECT_EQ(vm.result(), "in_progress vif1 waiting");
+  EXPECT_THAT(vm.after(60).text(), HasSubstr("Probably as a result"));
+}
+
+TEST(FailedDevice, QuotaDoesNotExplainAnUnrelatedError) {
+  Scenario vm;
+  vm.create().add_vif().ready_vif().after(3);
+  vm.refuse({"WRITE", "ENOSPC", "/local/domain/5/data/a", "nodes", 1000});
+  vm.by_guest().write("error/device/vif/0/error", "12 allocating ring").frontend_state("5");
+  EXPECT_EQ(vm.result(), "failed vif0 frontend_error");
+}
+
 TEST(FailedDevice, OrphanedBackendFromPreviousInstance) {
   Scenario vm;
   vm.create().add_vif().connect_vif().release().next_instance();
