@@ -11,7 +11,8 @@ from simulated_host import ENVIRONMENT, run
 from why_test import RECORDINGS, VXS, read_marks, revision
 
 STRIDE = quick_or_full(8, 1)
-COMMAND = re.compile(r"(?<!\w)'(vxs (?:\\.|\$'[^']*'|[^'\\])*)'(\s+on\s+the\s+history's\s+host)?")
+COMMAND = re.compile(r"(?<!\w)'(vxs (?:\\.|\$'[^']*'|[^'\\])*)'"
+                     r"(\s+on\s+the\s+history's\s+host| for the status of this host)?")
 OPERAND = re.compile(r"(?<= )dom\d+(?:@\d+)?")
 # A domid in a command for the host, or in the name of a file.
 HOST_DOMID = re.compile(r"'(?:xl [a-z-]+ |xenstore-\w+ /local/domain/)(\d+)|\.(\d+)\.log(?! \(a later)")
