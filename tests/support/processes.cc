@@ -65,9 +65,13 @@ std::vector<pid_t> members_of(pid_t group) {
   return members;
 }
 
-// A daemon is older than its history process, but the previous daemon's may still be exiting.
+// A daemon is older than its history process, but the previous daemon's may still be exiting, and
+// may not have set its name yet.
 pid_t daemon_of(pid_t supervisor) {
-  for (const pid_t child : children_of(supervisor)) {
+  std::vector<pid_t> children = children_of(supervisor);
+  std::ranges::stable_partition(
+      children, [](pid_t child) { return contents(proc_path(child, "comm")) == "xenstored\n"; });
+  for (const pid_t child : children) {
     if (!is_history_process(child) && ::kill(child, 0) == 0) return child;
   }
   return 0;
