@@ -173,8 +173,6 @@ class OutputTest(unittest.TestCase):
         self.assertTrue(any(commit["process"] for commit in commits))
         self.assertTrue(any(commit["started_by"] for commit in commits))
         vxs("log", "-n", 20)
-        vxs("log", "--op", "watch", "-n", 20)
-        vxs("log", "--by", "unrecorded")
         conflict = vxs("log", "--failed")[0]
         self.assertTrue(vxs("show", conflict["commit"])[0]["conflicts_with"])
         vxs("diff", commits[len(commits) // 2]["commit"], "now")
@@ -234,6 +232,10 @@ class OutputTest(unittest.TestCase):
         write(b"c")
         self.vxs("watches", "--all")
         self.assertTrue(self.vxs("show", "HEAD")[0]["watches"]["matches"])
+        self.vxs("log", "--op", "watch")
+        for _ in range(20):
+            client.call(Type.WRITE, "/tool/in.valid", "", check=False)
+        self.vxs("log", "--op", "refused")
         client.call(Type.WRITE, "/libxl/77/type", "pv")
         orphans = eventually(lambda: self.vxs("vms", "--orphans", may_be_empty=True))
         self.assertIn("/libxl/77", orphans[0]["orphaned_paths"])
