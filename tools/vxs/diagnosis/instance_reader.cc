@@ -453,6 +453,8 @@ class InstanceReader {
     const bool exists_at_boundary =
         record.has_expired && history_.records.empty() &&
         !reader::domain_file(repository_, tree().root(), domid_).empty();
+    if (exists_at_boundary && domid_ != 0 && !tree().find(domain_path_).value_or(std::nullopt))
+      record.changes.push_back({ChangeKind::kRemove, domain_path_});
     if (!record.changes.empty() || record.gap_since_us || is_by_guest || exists_at_boundary)
       history_.records.push_back(std::move(record));
   }

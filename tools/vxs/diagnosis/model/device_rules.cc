@@ -857,9 +857,11 @@ class DeviceRules {
 
   [[nodiscard]] std::optional<Finding> removal_script_error() const {
     const DeviceStep* const error = removal_error(Component::kHotplugScript);
+    if (error == nullptr) return std::nullopt;
     // A script also fails if it has to undo an incomplete set-up.
-    if (error == nullptr || (!state_.was_connected && !state_.script_succeeded))
-      return std::nullopt;
+    const bool was_set_up = state_.was_connected || state_.script_succeeded ||
+                            (device_.created_at.is_inferred && !error->stamp.is_inferred);
+    if (!was_set_up) return std::nullopt;
     return error_finding(
         Cause::kHotplugError, error->stamp,
         fmt::format("{} failed while removing {}{}", script_name(), name_,
