@@ -535,7 +535,7 @@ class DeviceRules {
     const std::string& kind = device_.device_class;
     if (vm_.name.ends_with("-dm")) return kind != "vbd" && kind != "vif" && kind != "pci";
     if (vm_.toolstack == Lifecycle::Toolstack::kXenopsd) return kind == "vkbd" || kind == "vfb";
-    if (kind != "vkbd" || device_.is_hotplugged) return false;
+    if (device_.backend_class != "vkbd" || device_.is_hotplugged) return false;
     // An HVM guest gets one keyboard, and so does each framebuffer. An excerpt may hide both.
     return vm_.is_partial || (vm_.is_hvm && device_.id == "0" && device_.backend_domid == 0) ||
            std::ranges::any_of(vm_.devices, [&](const DeviceRecord& other) {
