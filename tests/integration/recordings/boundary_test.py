@@ -109,8 +109,9 @@ class BoundaryTest(unittest.TestCase):
                 shallow.unlink(missing_ok=True)
                 query = ("why", vm, "--at", revision(time))
                 [truth] = self.vxs(*query)
+                since = truth["start_time"] or commits[0][1]  # A VM can predate a hot swap.
                 own = {entry["seq"]: entry["time"] for entry in self.vxs(
-                    "log", "--vm", f"dom{truth['domid']}", "--since", truth["start_time"], "--until", revision(time))}
+                    "log", "--vm", f"dom{truth['domid']}", "--since", since, "--until", revision(time))}
                 for commit, seq in [each for each in commits if each[1] in own][number % STRIDE::STRIDE]:
                     shallow.write_text(commit + "\n")
                     with self.subTest(label, boundary=seq):

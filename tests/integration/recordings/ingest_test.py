@@ -24,7 +24,9 @@ class IngestTest(unittest.TestCase):
 
         [summary] = vxs("ingest", "-", "--output", repository, text=text)
         self.assertEqual(summary["conflict_count"], count("EAGAIN"))
-        self.assertEqual(summary["replay_count"], count(r"r\(\d+\):\S+ +commit"))
+        # In a log without commits, only the requests show a replay.
+        replays = count(r"r\(\d+\):\S+ +commit") if count(" commit") else len(set(re.findall(r" r\(\d+\):\S+", text)))
+        self.assertEqual(summary["replay_count"], replays)
         refused = [each for each in vxs("-R", repository, "log", "--op", "refused") if "seq" in each]
         self.assertEqual(len(refused), count(r"( error +|ERROR \()E(?!NOENT|AGAIN)"))
         self.assertEqual([each for each in vxs("-R", repository, "top", "conflicts") if "path" in each], [])
