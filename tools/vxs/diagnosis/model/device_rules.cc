@@ -535,7 +535,7 @@ class DeviceRules {
     const std::string& kind = device_.device_class;
     if (vm_.name.ends_with("-dm")) return kind != "vbd" && kind != "vif" && kind != "pci";
     if (vm_.toolstack == Lifecycle::Toolstack::kXenopsd) return kind == "vkbd" || kind == "vfb";
-    if (kind != "vkbd" || device_.is_hotplugged) return false;
+    if (device_.backend_class != "vkbd" || device_.is_hotplugged) return false;
     // An HVM guest gets one keyboard, and so does each framebuffer. An excerpt may hide both.
     return vm_.is_partial || (vm_.is_hvm && device_.id == "0" && device_.backend_domid == 0) ||
            std::ranges::any_of(vm_.devices, [&](const DeviceRecord& other) {
@@ -857,9 +857,11 @@ class DeviceRules {
 
   [[nodiscard]] std::optional<Finding> removal_script_error() const {
     const DeviceStep* const error = removal_error(Component::kHotplugScript);
+    if (error == nullptr) return std::nullopt;
     // A script also fails if it has to undo an incomplete set-up.
-    if (error == nullptr || (!state_.was_connected && !state_.script_succeeded))
-      return std::nullopt;
+    const bool was_set_up = state_.was_connected || state_.script_succeeded ||
+                            (device_.created_at.is_inferred && !error->stamp.is_inferred);
+    if (!was_set_up) return std::nullopt;
     return error_finding(
         Cause::kHotplugError, error->stamp,
         fmt::format("{} failed while removing {}{}", script_name(), name_,
@@ -1018,9 +1020,9 @@ std::optional<RemovalFailure> find_removal_failure(const Lifecycle& vm,
     if (!finding || (result && finding->is_silence)) continue;
     if (before.backend != Xenbus::kClosed && finding->cause != Cause::kHotplugError)
       finding->message += fmt::format("; {} removed it by force", author_or(at, "the toolstack"));
-    // A second command that removes the device repairs the VM.
-    const bool is_repair =
-        at.actor != request->actor && at.seq < vm.cutoff.at.seq && at.actor.domid == 0;
+    // A second command that removes the device repairs the VM, unless it destroys the VM.
+    const bool is_destruction = at.seq >= vm.cutoff.at.seq || at.actor == vm.cutoff.at.actor;
+    const bool is_repair = at.actor != request->actor && at.actor.domid == 0 && !is_destruction;
     result = RemovalFailure{*std::move(finding),
                             is_repair || vm.cutoff.at.time_us - at.time_us >= kRecentTime};
   }
