@@ -136,6 +136,10 @@ class RecordingsTest(unittest.TestCase):
         self.load(RECORDINGS / "vxenstored/libvirt.fast-export.xz")
         self.assertIn("vif1: connected, then detached", self.why("vm100")["text"])
 
+    def test_script_is_not_blamed_for_the_death_of_xenopsd(self):
+        self.load(RECORDINGS / "vxenstored/xenopsd.fast-export.xz")
+        self.assertNotIn("xvda", [finding["device"] for finding in self.why("nobr")["findings"]])
+
     def test_logs_give_the_same_causes(self):
         for name, label, vm, time in self.marks_of("*/*.log.xz"):
             with self.subTest(name, label=label):

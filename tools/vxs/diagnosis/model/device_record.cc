@@ -268,6 +268,7 @@ void DeviceRecord::invalidate_frontend(const Stamp& stamp) {
 }
 
 void DeviceRecord::remove_hotplug_status(const Stamp& stamp) {
+  was_status_cleared = state.is_detaching;
   if (!state.is_connected() || state.is_detaching || is_cdrom || stamp.is_inferred) return;
   // Some versions of netback remove the node as soon as they have connected.
   if (stamp.time_us - steps.back().stamp.time_us < kReactionTime) return;

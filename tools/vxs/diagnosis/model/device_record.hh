@@ -80,7 +80,8 @@ struct DeviceRecord {
   bool is_cdrom = false;
   bool is_offline = false;       ///< The backend's `online` node is 0.
   bool has_udev_script = false;  ///< As under xenopsd, a script runs even without a `script` node.
-  bool replaced_orphan = false;  ///< The backend directory already existed.
+  bool was_status_cleared = false;           ///< `hotplug-status` was removed during the detach.
+  bool replaced_orphan = false;              ///< The backend directory already existed.
   std::string script, params, backend_type;  ///< The backend's `script`, `params` and `type`.
   NodePermissions frontend_permissions, frontend_state_permissions, backend_state_permissions;
   std::optional<Stamp> script_succeeded_at;  ///< Set even if the device was being detached.

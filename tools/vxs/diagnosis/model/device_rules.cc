@@ -933,7 +933,11 @@ class DeviceRules {
     }
     const bool has_script =
         (!device_.script.empty() || state_.script_succeeded) && !device_.is_served_by_qemu();
-    if (has_script && state_.backend == Xenbus::kClosed && (device_.is_offline || is_teardown())) {
+    // xenopsd's disk scripts report by removing their status. netback removes a vif's by itself.
+    const bool has_reported =
+        is_xenopsd && device_.device_class == "vbd" && device_.was_status_cleared;
+    if (has_script && !has_reported && state_.backend == Xenbus::kClosed &&
+        (device_.is_offline || is_teardown())) {
       return judge(
           script_name(),
           {Cause::kHotplugTimeout, kHotplugScriptTimeout,
