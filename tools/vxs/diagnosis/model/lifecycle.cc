@@ -143,7 +143,7 @@ class Replayer {
     if (auto refusal = store::parse_refusal(text)) {
       if (is_guest(stamp)) mark_guest_started(stamp);
       if (refusal->is_omission()) {
-        if (!vm_.ended_at) vm_.omitted_refusals += refusal->count;
+        if (!vm_.ended_at || is_guest(stamp)) vm_.omitted_refusals += refusal->count;
         append_refusal(vm_.omissions, {*std::move(refusal), stamp});
       } else if (refusal->is_denial() || !refusal->quota.empty()) {
         append_refusal(vm_.refusals, {*std::move(refusal), stamp});
