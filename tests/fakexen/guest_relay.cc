@@ -47,9 +47,10 @@ int main(int argc, char** argv) {
   vxs::fakexen::Machine machine(argv[1]);
   const auto domid = static_cast<std::uint32_t>(std::stoul(argv[2]));
   if (argc == 4) {
-    if (!machine.map_page(domid, true)) return 1;
+    void* const page = machine.map_page(domid, true).value();
     std::cout << "mapped\n" << std::flush;
     std::cin.get();
+    machine.unmap_page(page, domid);
     return 0;
   }
   vxs::fakexen::Uuid handle{};

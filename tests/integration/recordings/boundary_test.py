@@ -111,7 +111,8 @@ class BoundaryTest(unittest.TestCase):
                 [truth] = self.vxs(*query)
                 since = truth["start_time"] or commits[0][1]  # A VM can predate a hot swap.
                 own = {entry["seq"]: entry["time"] for entry in self.vxs(
-                    "log", "--vm", f"dom{truth['domid']}", "--since", since, "--until", revision(time))}
+                    "log", "--vm", f"dom{truth['domid']}", "--since", since, "--until", revision(time))
+                    if "seq" in entry}
                 for commit, seq in [each for each in commits if each[1] in own][number % STRIDE::STRIDE]:
                     shallow.write_text(commit + "\n")
                     with self.subTest(label, boundary=seq):
