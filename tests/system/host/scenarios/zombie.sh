@@ -3,14 +3,15 @@
 # shellcheck shell=bash disable=SC2154  # hold_page sets $holder
 id=$(domid keep)
 is_reported() { matches "$(vxs status || true)" "Xen still lists 1 released domain \((dom)?$id\)"; }
+is_unreported() { lacks "$(vxs status || true)" 'Xen still lists|zombie'; }
 
 hold_page keep
 run xl destroy keep
 check 'Xen still lists the domain' is_zombie "$id"
-check 'a recent release is not a problem' vxs status
+check 'a recent release is not a problem' is_unreported
 sleep 60
 check 'vxs status names the domain after a minute' within 30 is_reported
-check 'and fails' not vxs status
+check 'it is only a warning' vxs status
 
 pid=$(daemon_pid)
 kill -KILL "$pid"
@@ -20,4 +21,4 @@ check 'a daemon that did not see the release also finds it' within 30 is_reporte
 
 kill "$holder"
 check 'Xen frees the domain' within 30 is_freed "$id"
-check 'the problem ends' lacks "$(vxs status || true)" 'Xen still lists|zombie'
+check 'the problem ends' is_unreported
