@@ -22,6 +22,10 @@ TRACELESS = {
     "shutdown-ignored.failed": "healthy",
     "suspend-unanswered.failed": "healthy",
     "backend-node-quota.driver-domain": "healthy",
+    # The failed detach removed the device all the same.
+    "vif-removal-fails.failed": "healthy",
+    "block-removal-fails.failed": "healthy",
+    "removal-hangs.failed": "healthy",
 }
 
 
@@ -116,7 +120,9 @@ class BoundaryTest(unittest.TestCase):
                 for commit, seq in [each for each in commits if each[1] in own][number % STRIDE::STRIDE]:
                     shallow.write_text(commit + "\n")
                     with self.subTest(label, boundary=seq):
-                        is_traceless = label in TRACELESS and own[seq] >= truth["findings"][0]["start_time"]
+                        is_traceless = label in TRACELESS and own[seq] >= max(
+                            each["start_time"] for each in truth["findings"]
+                            if each["kind"] == truth["findings"][0]["kind"])
                         found = self.vxs(*query)
                         if not found and truth["exists"] and truth["cause"]["kind"] == "nodes_removed":
                             found = self.vxs("why", f"dom{truth['domid']}", *query[2:])  # It has lost its name.

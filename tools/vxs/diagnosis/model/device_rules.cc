@@ -1026,7 +1026,8 @@ std::optional<RemovalFailure> find_removal_failure(const Lifecycle& vm,
       finding->message += fmt::format("; {} removed it by force", author_or(at, "the toolstack"));
     // A second command that removes the device repairs the VM, unless it destroys the VM.
     const bool is_destruction = at.seq >= vm.cutoff.at.seq || at.actor == vm.cutoff.at.actor;
-    const bool is_repair = at.actor != request->actor && at.actor.domid == 0 && !is_destruction;
+    const bool is_repair = !request->is_inferred && at.actor != request->actor &&
+                           at.actor.domid == 0 && !is_destruction;
     result = RemovalFailure{*std::move(finding),
                             is_repair || vm.cutoff.at.time_us - at.time_us >= kRecentTime};
   }

@@ -241,7 +241,7 @@ TEST(IncompleteEvidence, StateAfterGapIsStillEvidence) {
 
 TEST(IncompleteEvidence, VmThatDisappearsInGapIsUnknown) {
   Scenario vm;
-  EXPECT_EQ(vm.create().add_vif().gap(100).remove("/local/domain/5").result(),
+  EXPECT_EQ(vm.create().add_vif().gap(100).remove("/local/domain/5").release().result(),
             "unknown history_incomplete");
 }
 
