@@ -467,13 +467,19 @@ class DeviceRules {
         continue;
       }
       const std::string author = author_or(permissions.set_at, "");
-      return error_finding(Cause::kPermissionDenied, permissions.set_at,
-                           fmt::format("{} cannot {} of {}: the permissions{} deny access",
-                                       is_backend ? backend_name() : "the guest", operation, name_,
-                                       author.empty() ? "" : " set by " + author),
-                           fmt::format("Run 'vxs log --op perms --vm {}', and correct the "
-                                       "permissions with xenstore-chmod",
-                                       vm_.operand_of(vm_.domid)));
+      // A dump or a boundary has the permissions, but not the change that set them.
+      const std::string directory =
+          paths()[&permissions == &device_.backend_state_permissions ? 1 : 0];
+      const std::string query =
+          permissions.set_at.is_inferred
+              ? fmt::format("ls -p --at {} {}", permissions.set_at.seq, directory)
+              : "log --op perms --vm " + vm_.operand_of(vm_.domid);
+      return error_finding(
+          Cause::kPermissionDenied, permissions.set_at,
+          fmt::format("{} cannot {} of {}: the permissions{} deny access",
+                      is_backend ? backend_name() : "the guest", operation, name_,
+                      author.empty() ? "" : " set by " + author),
+          fmt::format("Run 'vxs {}', and correct the permissions with xenstore-chmod", query));
     }
     return std::nullopt;
   }
