@@ -17,6 +17,15 @@ def vxs(*arguments, text=None):
     return [json.loads(line) for line in result.stdout.splitlines()]
 
 
+def count_idle_unwatches(text):
+    """Counts the requests in an access log to remove a watch that it does not show as registered."""
+    watches, count = set(), 0
+    for client, prefix, watch in re.findall(r" ([AD]\d+) +(un|)watch +(\S+ \S+)", text):
+        count += bool(prefix) and (client, watch) not in watches
+        (watches.discard if prefix else watches.add)((client, watch))
+    return count
+
+
 class IngestTest(unittest.TestCase):
     def check(self, text, repository):
         def count(pattern):
@@ -30,10 +39,10 @@ class IngestTest(unittest.TestCase):
         refused = [each for each in vxs("-R", repository, "log", "--op", "refused") if "seq" in each]
         self.assertEqual(len(refused), count(r"( error +|ERROR \()E(?!NOENT|AGAIN)"))
         self.assertEqual([each for each in vxs("-R", repository, "top", "conflicts") if "path" in each], [])
-        watches = vxs("-R", repository, "watches", "--all")
+        watches = [each for each in vxs("-R", repository, "watches", "--all") if "path" in each]
         self.assertEqual(len(watches), count(r" [AD]\d+ +watch |IN .* WATCH "))
         self.assertEqual(sum(each["end_reason"] == "removed" for each in watches),
-                         count(r" [AD]\d+ +unwatch |IN .* UNWATCH "))
+                         count(r" [AD]\d+ +unwatch |IN .* UNWATCH ") - count_idle_unwatches(text))
 
     def test_counts_agree(self):
         logs = sorted(RECORDINGS.glob("*/*.log.xz"))
