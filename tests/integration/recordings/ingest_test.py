@@ -51,6 +51,41 @@ class IngestTest(unittest.TestCase):
             with self.subTest(path), tempfile.TemporaryDirectory() as directory:
                 self.check(lzma.decompress(path.read_bytes()).decode(), f"{directory}/log.git")
 
+    def ingest(self, lines):
+        """Returns the summary, and the text of all objects."""
+        repository = self.enterContext(tempfile.TemporaryDirectory()) + "/log.git"
+        [summary] = vxs("ingest", "-", "--output", repository, text="".join(line + "\n" for line in lines))
+        return summary, subprocess.check_output(
+            ["git", "--git-dir", repository, "cat-file", "--batch-all-objects", "--batch"], errors="replace")
+
+    def ingest_syslog(self, *records):
+        return self.ingest(f"Dec 30 23:24:59 host oxenstored:  A7 {record}" for record in records)
+
+    def test_invalid_path_is_refused_once_with_or_without_its_error(self):
+        for reply in ([], ["error EINVAL "]):
+            summary, text = self.ingest_syslog("write /a//b SECRET", *reply, "write /c 1")
+            self.assertEqual(re.findall("Event: refused (.*)", text), ["WRITE /a//b EINVAL"])
+            self.assertNotIn("SECRET", text)
+            self.assertEqual(summary["gap_count"], 0)
+
+    def test_damaged_access_log_invents_no_refusal(self):
+        for damage in ("error EAG", "error EIN A7 write /vm/1/vncpasswd SECRET", "write /a/", "write /a/b.."):
+            summary, text = self.ingest_syslog("write /a 1", damage, "write /c 1")
+            self.assertNotRegex(text, "SECRET|refused")
+            self.assertEqual(summary["gap_count"], 1)
+
+    def test_damaged_trace_log_reveals_no_secret(self):
+        path = "/local/domain/5/console/vnc-pass"
+        for damage in (["IN READ (/a )", f"IN READ ({path} )", "OUT READ (SECRET)"],
+                       ["IN RM (/a )", f"OUT ERROR (EI WRITE ({path} SECRET)"],
+                       [f"IN WRI {path} SECRET (x)", "OUT ERROR (EINVAL )"]):
+            records = ["IN TRANSACTION_START ( )", "OUT TRANSACTION_START (1 )", "IN WRITE (/b 1)", "OUT WRITE (OK )",
+                       *damage, "IN TRANSACTION_END (T )", "OUT TRANSACTION_END (OK )"]
+            _, text = self.ingest(["CREATE connection 0x10", "CREATE connection 0x20"] +
+                                  [record.replace(" ", " 0x20 20261230 10:00:00 ", 1) for record in records])
+            self.assertIn("Step: write", text)
+            self.assertNotIn("SECRET", text)
+
 
 if __name__ == "__main__":
     unittest.main()

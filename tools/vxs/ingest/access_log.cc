@@ -11,6 +11,7 @@
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
 #include "store/xen/paths.hh"
+#include "tools/vxs/ingest/logged_steps.hh"
 
 namespace vxs::ingest {
 namespace {
@@ -29,6 +30,7 @@ struct AccessRecord {
   /// After a conflict, the daemon replays the requests of this transaction in `transaction`.
   TxId replayed = 0;
   std::string_view operation, data;
+  bool is_syslog = false;
 };
 
 void skip_spaces(std::string_view& text) {
@@ -92,6 +94,7 @@ bool consume_client(std::string_view& text, AccessRecord& record) {
 std::optional<AccessRecord> parse_access_record(const Message& message) {
   std::string_view text = message.body;
   AccessRecord record;
+  record.is_syslog = message.is_syslog;
   if (!message.is_from_daemon || !consume_client(text, record)) return std::nullopt;
   skip_spaces(text);
   // Some operations have two words: "w event", "t start", "is introduced", "reset watches".
@@ -197,6 +200,14 @@ std::string_view unlogged_request(std::string_view error, TxId transaction) {
   if (error == "EQUOTA") return transaction == 0 ? "TRANSACTION_START" : "READ";
   if (error == "E2BIG") return "DIRECTORY";
   return error == "EACCES" ? "READ" : "unknown";
+}
+
+/// Returns true if `payload` starts with a complete path to which the daemon always replies EINVAL.
+bool has_rejected_path(std::string_view payload) {
+  constexpr std::size_t kMaxPathBytes = 1024;  // The limit on longer paths is configurable.
+  const std::size_t end = payload.find(' ');
+  return end <= kMaxPathBytes && !payload.starts_with('@') &&
+         !absolute_path(payload.substr(0, end), 0);
 }
 
 class AccessLogParser {
@@ -367,7 +378,13 @@ class AccessLogParser {
     request.path = requested_path(payload, record.client.domid);
     request.is_invalid = !parse_payload(payload, event);
     if (request.is_invalid && is_followed_by_error(record.client)) return;
-    if (event.modifies()) {
+    if (request.is_invalid && record.is_syslog && has_rejected_path(payload)) {
+      // Errors have their own level, which a syslog may omit. The daemon's own file has them all.
+      event.kind = Kind::kOtherRequest;
+      event.path = request.path;
+      event.error = "EINVAL";
+      if (record.replayed == 0) request.event = queue_.push(std::move(event));
+    } else if (event.modifies()) {
       request.event = push_modification(record.data, std::move(event));
     } else if (request.is_invalid || (line_.is_unterminated && !payload.ends_with(' '))) {
       if (event.changes_watch()) push(Kind::kWatchesLost, {});
@@ -494,6 +511,12 @@ class AccessLogParser {
   void handle_error(const AccessRecord& record, std::string_view error) {
     ClientState& state = state_of(record.client);
     const auto request = std::exchange(state.request, std::nullopt);
+    if (!parse_error_name(error)) {
+      // The text may be a part of another line, which no redaction rule would match.
+      constexpr const char* kProblem = "skipped an unrecognised error";
+      return context_.lines.peek() ? queue_.push_gap(line_, kProblem)
+                                   : context_.warnings.add(line_, kProblem);
+    }
     if (error == "EAGAIN" && record.transaction != 0) return handle_conflict(record);
     LogEvent failure{.line = line_, .client = record.client, .error = std::string(error)};
     if (request && can_answer(*request, record, error)) {

@@ -14,6 +14,7 @@
 #include "store/base/time_text.hh"
 #include "store/xen/paths.hh"
 #include "store/xen/place.hh"
+#include "tools/vxs/ingest/logged_steps.hh"
 
 namespace vxs::ingest {
 namespace {
@@ -68,6 +69,14 @@ bool is_trace_message(std::string_view text) {
 
 bool is_trace_line(std::string_view text) {
   return parse_trace_header(text) || is_trace_message(text);
+}
+
+/// Also accepts "**UNKNOWN**", and the types that a later daemon may add.
+bool is_type_name(std::string_view text) {
+  constexpr std::size_t kMaxBytes = 32;
+  return !text.empty() && text.size() <= kMaxBytes && std::ranges::all_of(text, [](char c) {
+    return (c >= 'A' && c <= 'Z') || c == '_' || c == '*';
+  });
 }
 
 /// Linux uses the address of a watch as its token, in upper-case hexadecimal digits.
@@ -252,7 +261,7 @@ class TraceLogParser {
     is_starting_ = false;
     const auto parts = split_once(record.rest, " (");
     const auto payload = parts ? read_payload(parts->second) : std::nullopt;
-    if (!parts || !payload || parts->first.size() > kMaxPendingPath) {
+    if (!parts || !payload || !is_type_name(parts->first)) {
       if (!context_.lines.peek() || record.direction != "IN") {
         context_.warnings.add(line_, "skipped an incomplete record");
       } else {
@@ -416,7 +425,10 @@ class TraceLogParser {
       connection.transactions.back().has_empty_read = true;
     }
     LogEvent* const event = request.event ? queue_.find(*request.event) : nullptr;
-    if (event != nullptr && (type == "READ" || type == "DIRECTORY" || type == "GET_PERMS")) {
+    // If a reply was lost, this is the value of the next request's node, which may be a secret.
+    const bool is_ambiguous = std::ranges::find(pending, type, &Pending::type) != pending.end();
+    if (event != nullptr && !is_ambiguous &&
+        (type == "READ" || type == "DIRECTORY" || type == "GET_PERMS")) {
       event->value = type == "READ" ? std::string(payload) : parse_list(payload);
       event->has_reply = true;
     }
@@ -435,6 +447,11 @@ class TraceLogParser {
   }
 
   void handle_error(const Connection& connection, const Pending& request, std::string_view error) {
+    if (!parse_error_name(error)) {
+      // The text may be a part of another line, which no redaction rule would match.
+      context_.warnings.add(line_, "skipped the name of an unrecognised error");
+      error = "unknown";
+    }
     LogEvent* const event = request.event ? queue_.find(*request.event) : nullptr;
     if (!connection.is_identified && (error == "EACCES" || error == "ENOSPC")) {
       context_.warnings.add(line_, "skipped a refused request of an unknown domain: " +
