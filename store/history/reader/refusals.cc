@@ -115,7 +115,7 @@ bool grants_request(std::span<const protocol::PermEntry> perms, DomId domid, Dom
 
 Result<std::optional<RefusalOmissions>> find_omitted_refusals(
     const Repository& repository, const ChainQuery& range, std::string_view path,
-    const std::function<bool(const HistoryCommit&)>& accept) {
+    const std::function<bool(const HistoryCommit&)>& accept, bool looks_back) {
   const auto is_wanted = [path](const CommitKey& key) {
     if (key.kind != CommitKey::Kind::kRefusedPath || !key.text.ends_with(kOmissionSuffix))
       return false;
@@ -130,14 +130,19 @@ Result<std::optional<RefusalOmissions>> find_omitted_refusals(
                    .prune = prune_other_kinds(CommitKey::Kind::kRefusedPath)};
   // An omission also stands for the refusals of the following period.
   std::optional<std::int64_t> start_us = range.since_us;
-  if (!start_us && range.after_seq != 0) {
+  if (looks_back && !start_us && range.after_seq != 0) {
     VXS_TRY(walk_chain(repository, head, {.up_to_seq = range.after_seq},
                        [&](const CommitHead& commit, const std::string&) {
                          start_us = commit.time_us;
                          return false;
                        }));
   }
-  if (start_us) query.since_us = std::max<std::int64_t>(*start_us, 0) - OmittedRefusals::kPeriodUs;
+  if (!looks_back) {
+    query.after_seq = range.after_seq;
+    query.since_us = range.since_us;
+  } else if (start_us) {
+    query.since_us = std::max<std::int64_t>(*start_us, 0) - OmittedRefusals::kPeriodUs;
+  }
 
   std::optional<RefusalOmissions> found;
   unsigned count = 0;

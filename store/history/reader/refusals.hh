@@ -24,10 +24,11 @@ struct RefusalOmissions {
 };
 
 /// Sums the omissions within the bounds of `range` whose subtree overlaps `path` ("" for any), and
-/// that `accept` accepts if it is set. Returns nullopt if there are none.
+/// that `accept` accepts if it is set. Returns nullopt if there are none. With `looks_back`, it
+/// also searches the hour before the range.
 [[nodiscard]] Result<std::optional<RefusalOmissions>> find_omitted_refusals(
     const Repository& repository, const ChainQuery& range, std::string_view path,
-    const std::function<bool(const HistoryCommit&)>& accept = {});
+    const std::function<bool(const HistoryCommit&)>& accept = {}, bool looks_back = true);
 
 /// Returns true if a request for `path` or a descendant was refused. `path` may be invalid.
 [[nodiscard]] Result<bool> has_refusal_within(const Repository& repository, std::string_view path);

@@ -196,13 +196,19 @@ class Selection::Matcher {
         searched.only_transactions || searched.only_overwrites ||
         searched.source == reader::LogSource::kFailed)
       return std::nullopt;
+    // Without an index, looking back reads an hour of commits. A list that -n has cut short does
+    // not claim to be complete, and its continuation has the note.
+    const bool is_cut = searched.after_seq > filter.after_seq;
+    const bool looks_back = !is_cut || op_ == Op::kRefused || repository_.trusts_index();
     return reader::find_omitted_refusals(
-        repository_, searched.range(), nodes.root(), [&](const reader::HistoryCommit& commit) {
+        repository_, searched.range(), nodes.root(),
+        [&](const reader::HistoryCommit& commit) {
           const auto refusal = store::parse_refusal(commit.domain_event());
           return refusal && author_.matches(commit) &&
                  (nodes.selects_domain(commit.message.domid()) ||
                   nodes.may_contain_below(refusal->path));
-        });
+        },
+        looks_back);
   }
 
   /// Returns true if in doubt.
