@@ -117,6 +117,15 @@ bool is_bulk_change(const HistoryCommit& entry) {
          kMaxRequests;
 }
 
+/// This tool puts several writes into a transaction, which reads nothing and so protects nothing.
+constexpr std::string_view kBlindWriter = "xenstore-write";
+
+bool is_unprotected(const HistoryCommit& entry) {
+  // An overwrite is reported as such.
+  return !entry.message.transaction || (entry.message.connection.command() == kBlindWriter &&
+                                        entry.message.details.overwrites.empty());
+}
+
 bool is_xenbus_state(const xen::Place& place) {
   return place.is_in_device_end() && place.key == "state";
 }
@@ -155,12 +164,13 @@ bool is_suspicious(const HistoryCommit& entry, const Race& race) {
 /// The clients of a commit, as far as the index shows them. The numbers identify keys.
 struct IndexedClients {
   std::optional<std::uint32_t> domain, pid;
-  bool has_process = false, has_several = false, has_transaction = false;
+  bool has_process = false, has_several = false, has_transaction = false, is_blind = false;
 
   void add(const CommitKey& key, std::uint32_t number) {
     using enum CommitKey::Kind;
     if (key.kind == kTransaction) has_transaction = true;
     if (key.kind == kProcess) has_process = true;
+    if (key.kind == kProcess && key.text.ends_with(kBlindWriter)) is_blind = true;
     if (key.kind == kDomain && std::exchange(domain, number)) has_several = true;
     if (key.kind == kProcess && key.text.starts_with("pid=") && key.text != "pid=0" &&
         std::exchange(pid, number))
@@ -190,7 +200,7 @@ std::vector<bool> find_suspects(DecodedPart& changes, const KeyPredicate& accept
   };
   const auto is_single = [&](std::size_t i) { return clients[i].is_single(may_be_squashed(i)); };
   const auto is_suspect = [&](std::size_t i, std::string_view path) {
-    if (!may_be_squashed(i) && clients[i].has_transaction) return false;
+    if (!may_be_squashed(i) && clients[i].has_transaction && !clients[i].is_blind) return false;
     if (i + 1 == stamps.size() || (may_be_squashed(i) && !is_single(i))) return true;
     const std::int64_t start_us = stamps[may_be_squashed(i) ? i + 1 : i].time_us;
     const auto is_close = [&](std::size_t other) {
@@ -347,7 +357,7 @@ Result<std::optional<Race>> RaceFinder::find(const HistoryCommit& entry) {
   if (entry.message.connection.command() == "vxs") return std::nullopt;
   std::string_view created;
   for (const RequestTrailer& change : entry.message.requests) {
-    const bool is_write = change.op() == Op::kWrite && !entry.message.transaction;
+    const bool is_write = change.op() == Op::kWrite && is_unprotected(entry);
     if (!is_write) {
       // Only the top of a new subtree can have been the target of a removal.
       if (change.op() != Op::kCreate) continue;
@@ -385,7 +395,7 @@ Result<void> RaceFinder::walk_suspicions(
   const auto visit_records = [&](const ObjectId& id) -> Result<void> {
     const std::vector<HistoryCommit> entries = *VXS_TRY(index_->records(id));
     for (const HistoryCommit& entry : entries) {
-      if (!range.includes(entry.seq(), entry.time_us) || entry.message.transaction) continue;
+      if (!range.includes(entry.seq(), entry.time_us) || !is_unprotected(entry)) continue;
       const auto race = VXS_TRY(find(entry));
       if (race && race->kind == Race::Kind::kSuspicion) VXS_TRY(visit(entry, *race));
     }

@@ -11,17 +11,22 @@ from history import ENVIRONMENT, seqs
 from live_history import LiveHistoryTest
 
 # Sends each line as a request. With "tool", a new child process sends it, as in a shell script.
+# With "transaction", the child also uses a transaction, as xenstore-write does for several keys.
 SCRIPT = """
 import ctypes, os, sys
 from clients import PR_SET_NAME, Client
 address, name, mode = sys.argv[1:]
 ctypes.CDLL(None).prctl(PR_SET_NAME, name.encode(), 0, 0, 0)
-own = mode != "tool" and Client(address, name)
+own = mode == "own" and Client(address, name)
 for line in sys.stdin:
     if own:
         own.call(*line[:-1].split(" "))
     elif os.fork() == 0:
-        Client(address, "xenstore-write").call(*line[:-1].split(" "))
+        tool = Client(address, "xenstore-write")
+        transaction = int(tool.call("start")) if mode == "transaction" else 0
+        tool.call(*line[:-1].split(" "), transaction_id=transaction)
+        if transaction:
+            tool.call("end", "T", transaction_id=transaction)
         os._exit(0)
     else:
         os.wait()
@@ -91,6 +96,19 @@ class PlainTest(LiveHistoryTest):
             [row] = self.vxs("top", "conflicts", *options)
             self.assertEqual((row["path"], row["suspicion_count"]), ("/count", len(expected)))
         self.assertIn("suspected race", self.screen("show", max(expected)))
+        self.assertNotRegex(self.screen("log", "--races"), r" 0\.\d ms")
+
+    def test_the_transaction_of_xenstore_write_is_no_protection(self):
+        scripts = self.script("attach", "transaction"), self.script("attach", "transaction")
+        for value in range(40):
+            scripts[value % 2](f"write /count {value}")
+        self.stop()
+        log = self.log("/count", "--by", "attach")
+        expected = [later["seq"] for later, earlier in zip(log, log[1:]) if seconds_between(earlier, later) <= 0.1]
+        self.assertEqual(seqs(self.log("--races")), expected)
+        [row] = self.vxs("top", "conflicts")
+        self.assertEqual(row["suspicion_count"], len(expected))
+        self.assertEqual(len(set(re.findall(r"attach\[\d+]", self.screen("top", "conflicts")))), 2)
 
     def test_notes_on_a_stray_write_and_a_late_watch(self):
         owner, other = self.script("owner"), self.script("other")

@@ -38,6 +38,7 @@ struct CollidingPair {
   std::string author, other_author;
   std::uint64_t count = 0;
   Seq last_seq = 0;
+  std::string client, other_client;  ///< The processes in the last collision.
 };
 
 struct ContendedPath {
@@ -87,7 +88,10 @@ class ContentionCounter {
     const auto visit = [&](const reader::HistoryCommit& commit,
                            const reader::Race& race) -> Result<void> {
       if (query_.matches && !VXS_TRY(query_.matches(commit))) return {};
-      add(commit, {.path = race.path, .author = commit_author(race.other, labels_)},
+      add(commit,
+          {.path = race.path,
+           .client = commit_client(race.other, labels_),
+           .author = commit_author(race.other, labels_)},
           kSuspicionKind);
       return {};
     };
@@ -139,7 +143,8 @@ class ContentionCounter {
              std::tie(kind.column, author, collision.author);
     });
     if (pair == row.pairs.end()) {
-      row.pairs.push_back({kind, author, collision.author, 1, commit.seq()});
+      row.pairs.push_back({kind, author, collision.author, 1, commit.seq(),
+                           commit_client(commit, labels_), collision.client});
     } else {
       ++pair->count;
     }
@@ -170,6 +175,16 @@ Json contention_json(const ContendedPath& row) {
           {"collisions", std::move(collisions)}};
 }
 
+std::string describe_pair(const CollidingPair& pair) {
+  std::string text =
+      fmt::format("{} {} {} {}in #{}", pair.author, pair.kind.verb,
+                  pair.other_author.empty() ? "an unknown client" : pair.other_author,
+                  pair.count == 1 ? "" : fmt::format("{} times, last ", pair.count), pair.last_seq);
+  if (pair.author != pair.other_author) return text;
+  if (pair.client == pair.other_client) return text + " (both " + pair.client + ')';
+  return fmt::format("{} ({}, {})", text, pair.client, pair.other_client);
+}
+
 void write_contention(Output& out, const ContendedPath& row) {
   constexpr std::size_t kMaxPairs = 5;
   constexpr std::size_t kPathColumn = 34;
@@ -180,11 +195,7 @@ void write_contention(Output& out, const ContendedPath& row) {
     write_hanging(out, {Colour::kNone, std::move(text)}, kPathColumn + 2);
   };
   for (std::size_t i = 0; i < std::min(row.pairs.size(), kMaxPairs); ++i) {
-    const CollidingPair& pair = row.pairs[i];
-    write_detail(fmt::format("{} {} {} {}in #{}", pair.author, pair.kind.verb,
-                             pair.other_author.empty() ? "an unknown client" : pair.other_author,
-                             pair.count == 1 ? "" : fmt::format("{} times, last ", pair.count),
-                             pair.last_seq));
+    write_detail(describe_pair(row.pairs[i]));
   }
   if (row.pairs.size() > kMaxPairs) {
     write_detail("… and " + plural(row.pairs.size() - kMaxPairs, "more pair"));

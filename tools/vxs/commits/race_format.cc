@@ -10,17 +10,26 @@
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
+namespace {
+
+std::string format_race_interval(const reader::Race& race) {
+  const std::int64_t us = race.interval_us;
+  if (race.other.source().is_ingested()) {
+    // A trace log or syslog has only whole seconds, and an access log only milliseconds.
+    if (race.other.time_us % kSecondUs == 0 && us % kSecondUs == 0)
+      return "under " + format_elapsed(us + kSecondUs);
+    if (us == 0) return "under 1 ms";
+  }
+  return us < kSecondUs / 1000 ? fmt::format("{} µs", us) : format_elapsed(us);
+}
+
+}  // namespace
 
 StyledText describe_race(const reader::Race& race, reader::VmLabels& labels) {
   using enum reader::Race::Kind;
-  // A trace log or syslog has only whole seconds.
-  const bool is_coarse = race.other.source().is_ingested() && race.other.time_us % kSecondUs == 0 &&
-                         race.interval_us % kSecondUs == 0;
-  const std::string interval = is_coarse ? "under " + format_elapsed(race.interval_us + kSecondUs)
-                                         : format_elapsed(race.interval_us);
-  const std::string when =
-      fmt::format("{} {} #{} by {}", interval, race.kind == kEarlyDenial ? "before" : "after",
-                  race.other.seq(), commit_client(race.other, labels));
+  const std::string when = fmt::format("{} {} #{} by {}", format_race_interval(race),
+                                       race.kind == kEarlyDenial ? "before" : "after",
+                                       race.other.seq(), commit_client(race.other, labels));
   switch (race.kind) {
     case kRecreated:
       return {Colour::kYellow, fmt::format("recreated {} {} removed it",
@@ -32,7 +41,8 @@ StyledText describe_race(const reader::Race& race, reader::VmLabels& labels) {
     case kSuspicion:
       break;
   }
-  return {Colour::kMagenta, "suspected race: " + when + " wrote this node"};
+  return {Colour::kMagenta,
+          "suspected race: " + when + " wrote " + labels.path(race.other, race.path)};
 }
 
 Json races_json(const std::optional<reader::Race>& race, reader::VmLabels& labels) {

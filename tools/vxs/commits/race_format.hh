@@ -10,7 +10,7 @@
 
 namespace vxs::tools {
 
-/// Returns a note such as "suspected race: 3 ms after #7 by attach[812] wrote this node".
+/// Returns a note such as "suspected race: 3 ms after #7 by attach[812] wrote /tool/a".
 [[nodiscard]] StyledText describe_race(const reader::Race& race, reader::VmLabels& labels);
 
 /// Returns the field "races" of an entry.
