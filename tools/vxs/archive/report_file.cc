@@ -120,7 +120,7 @@ Result<ReportHistory> read_report_file(const std::string& path) {
   std::string header = read_archive_bytes(file.get(), kTarBlock).value_or("");
   if (!header.starts_with(kReportSummary)) {
     return with_hint(
-        io_error("not a bare Git repository, or a file from 'vxs report'"),
+        io_error("not a bare Git repository or a report"),
         "if it is an archive of a history, unpack it; create a history from a log or "
         "dump with 'vxs ingest FILE', or from a bundle with 'git clone --mirror FILE'");
   }

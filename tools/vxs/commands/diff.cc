@@ -15,6 +15,7 @@
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/commits/transaction.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/missing.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
@@ -143,8 +144,9 @@ int run(Context& context, const DiffOptions& raw_options) {
   const auto to_node = to->find(path);
   if (!to_node) return report(context, to_node.error());
   if (!*from_node && !*to_node) {
-    return report(context, not_found(options.path + " does not exist at either revision",
-                                     vm_path_hint(*repository, options.path)));
+    return report(context,
+                  not_found(describe_absent_node(*repository, options.path) + " at either revision",
+                            vm_path_hint(*repository, options.path)));
   }
   const auto result = reader::diff_trees(*from, *to, path, [&](const reader::NodeChange& change) {
     if (context.json()) {

@@ -165,6 +165,10 @@ class ReportWriter {
         VXS_TRY(Investigator::open(context_.common, repository, is_current, options_.until));
     reader::LogFilter range;
     VXS_TRY(set_range(repository, options_.since, options_.until, range));
+    const reader::CommitHead& last = investigator.head();
+    if (!options_.until.empty() && (range.after_seq > range.up_to_seq.value_or(last.seq) ||
+                                    range.since_us > range.until_us.value_or(last.time_us)))
+      return invalid("invalid period: --since is later than --until");
     std::optional<Instance> vm;
     if (!options_.vm.empty()) {
       vm = VXS_TRY(investigator.find(options_.vm));

@@ -13,6 +13,7 @@
 #include "store/base/plural.hh"
 #include "store/history/reader/boundary.hh"
 #include "store/history/reader/commit.hh"
+#include "tools/vxs/context/missing.hh"
 #include "tools/vxs/health/history_reach.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -175,6 +176,12 @@ Result<void> print_history_status(Context& context) {
   const auto location = VXS_TRY(context.source.location());
   const auto repository = VXS_TRY(open_history(context));
   const auto missing = VXS_TRY(reader::list_missing_periods(repository));
+  if (is_report(repository)) {
+    if (context.json()) return note_missing(context, repository, {});
+    write_retention_row(context.out, "limits", "none; a report neither grows nor expires");
+    write_missing_periods(context.out, missing);
+    return {};
+  }
   auto measured = HistoryReach::measure(location);
   // A clone has no list of epochs, but the notes of other commands refer to these rows.
   if (!measured && !context.json()) write_missing_periods(context.out, missing);

@@ -6,7 +6,6 @@
 #include <utility>
 #include <vector>
 
-#include "store/history/format/report_marks.hh"
 #include "tools/vxs/context/missing.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -31,8 +30,7 @@ Result<QueryLimits> find_query_limits(const reader::Repository& repository,
     if (failed.is_null() && !repository.shallow().empty() &&
         !std::filesystem::exists(repository.path() + "/vxenstored")) {
       // `git clone --depth` copies only `main` by default.
-      const auto last = VXS_TRY(reader::read_commit(repository, head));
-      if (!store::is_report(last.message.boot_id)) {
+      if (!is_report(repository)) {
         limits.notes.emplace_back(
             "this clone has no branch 'failed'; if the original has one, clone it with --mirror");
       }

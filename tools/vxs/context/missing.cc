@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "store/base/plural.hh"
+#include "store/history/format/report_marks.hh"
+#include "store/history/reader/commit.hh"
 #include "tools/vxs/output/missing_json.hh"
 
 namespace vxs::tools {
@@ -54,6 +56,16 @@ tl::unexpected<Error> no_results(const reader::Repository& repository,
   const auto ranges = VXS_TRY(reader::find_missing(repository, head, query));
   append_missing(message, ranges);
   return not_found(std::move(message));
+}
+
+bool is_report(const reader::Repository& repository) {
+  const auto head = repository.main_head().and_then(
+      [&](const store::ObjectId& id) { return reader::read_commit(repository, id); });
+  return head && store::is_report(head->message.boot_id);
+}
+
+std::string describe_absent_node(const reader::Repository& repository, const std::string& path) {
+  return path + (is_report(repository) ? " is not in this report" : " does not exist");
 }
 
 }  // namespace vxs::tools

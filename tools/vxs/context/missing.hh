@@ -26,4 +26,11 @@ void append_missing(std::string& message, std::span<const reader::MissingRange> 
                                                const reader::ChainQuery& query,
                                                std::string message);
 
+/// Returns true if `vxs report` wrote the history, which may therefore lack nodes that existed.
+[[nodiscard]] bool is_report(const reader::Repository& repository);
+
+/// Returns "PATH does not exist" or, for a report, "PATH is not in this report".
+[[nodiscard]] std::string describe_absent_node(const reader::Repository& repository,
+                                               const std::string& path);
+
 }  // namespace vxs::tools

@@ -7,6 +7,7 @@
 
 #include "store/history/reader/commit_chain.hh"
 #include "store/xen/paths.hh"
+#include "tools/vxs/context/missing.hh"
 
 namespace vxs::tools {
 namespace {
@@ -55,7 +56,7 @@ Result<PastNode> find_past_node(const Context& context, const reader::Repository
   auto node = VXS_TRY(read_past_node(repository, commit, target));
   if (node) return *std::move(node);
   const std::string message =
-      path + " does not exist" + (revision.empty() ? "" : " at revision " + revision);
+      describe_absent_node(repository, path) + (revision.empty() ? "" : " at revision " + revision);
   const auto removal = VXS_TRY(find_removal(repository, commit, target));
   if (!removal) return not_found(message, vm_path_hint(repository, path));
   const Seq last_seq = VXS_TRY(reader::read_commit_head(repository, removal->first_parent)).seq;

@@ -206,6 +206,22 @@ PLANTED: PLANTED
         self.vxs("why", "vm-1")
         for query in (["why"], ["why", "dom2"], ["log", "/local/domain/2"], ["ls", "/local/domain/2"]):
             self.assertIn("covers only dom1", self.vxs(*query, status=(1, 5)))
+        for query in (["diff", "HEAD~1"], ["read"], ["ls"]):
+            self.assertIn("/2 is not in this report", self.vxs(*query, "/local/domain/2", status=(1,)))
+        for options in ([], ["--json"]):
+            self.assertIn("not in this report", self.vxs(*options, "status", "--history"))
+
+    def test_reversed_period_is_rejected(self):
+        self.host.boot()
+        for value in "123":
+            self.host.write("/tool/a", value)
+            self.host.sync()
+        last, _, first = map(json.loads, self.host.vxs("--json", "log", "/tool/a").stdout.splitlines())
+        for since in (str(last["seq"]), last["time"]):
+            for until in (str(first["seq"]), first["time"]):
+                result = self.host.vxs("report", "-o", self.file, "--since", since, "--until", until, check=False)
+                self.assertIn("later than --until", result.stderr)
+                self.assertFalse(self.file.exists())
 
     def test_cut_period_names_what_it_lacks(self):
         self.host.boot()
