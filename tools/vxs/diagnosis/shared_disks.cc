@@ -32,8 +32,8 @@ Result<std::vector<SharedDiskFinder::Disk>> SharedDiskFinder::writable_disks(Dom
     if (role.kind != NodeRole::Kind::kBackend) return true;
     // A driver domain can write its backends, so use the toolstack's own record of the device.
     std::string settings = node.path;
-    if (host != 0 && read(fmt::format("{}/device/vbd/{}/backend", xen::xenops_path(*role.domid),
-                                      role.device_id)) != node.path) {
+    if (host != 0 && read(fmt::format("{}/{}vbd/{}/backend", xen::xenops_path(*role.domid),
+                                      xen::kFrontendPrefix, role.device_id)) != node.path) {
       settings = xen::libxl_device_path(*role.domid, role.device_class, role.device_id);
       if (read(settings + "/backend") != node.path) return true;
     }

@@ -129,7 +129,7 @@ class DeviceRules {
 
   /// Drivers and scripts also give up after a refused request, which leaves no trace in the tree.
   [[nodiscard]] bool may_follow_expired_cause(const Finding& finding) const {
-    if (state_.is_detaching && !finding.is_silence && !finding.at.is_inferred) return false;
+    if (state_.is_detaching && !finding.at.is_inferred) return false;
     if (!is_expired(vm_, device_.created_at) || state_.was_connected ||
         first_driver_error() != nullptr)
       return false;
