@@ -37,7 +37,8 @@ class IngestTest(unittest.TestCase):
         replays = count(r"r\(\d+\):\S+ +commit") if count(" commit") else len(set(re.findall(r" r\(\d+\):\S+", text)))
         self.assertEqual(summary["replay_count"], replays)
         refused = [each for each in vxs("-R", repository, "log", "--op", "refused") if "seq" in each]
-        self.assertEqual(len(refused), count(r"( error +|ERROR \()E(?!NOENT|AGAIN)"))
+        # In a log without errors, only an invalid path shows a refusal.
+        self.assertEqual(len(refused), count(r"( error +|ERROR \()E(?!NOENT|AGAIN)") or count(r" write +\S*//"))
         self.assertEqual([each for each in vxs("-R", repository, "top", "conflicts") if "path" in each], [])
         watches = [each for each in vxs("-R", repository, "watches", "--all") if "path" in each]
         self.assertEqual(len(watches), count(r" [AD]\d+ +watch |IN .* WATCH "))
