@@ -100,6 +100,30 @@ class CausesTest(unittest.TestCase):
             self.expect(name, "failed", "permission_denied")
             self.assertIn("state", self.checker().check_vm(name))
 
+    def test_guest_cannot_excuse_a_device(self):
+        guest = self.host.start_vm("web")
+        guest.call(Type.WRITE, f"{self.attach(guest)[0]}/device-type", "cdrom")
+        self.wait()
+        self.expect("web", "failed", "frontend_timeout")
+
+    def test_guest_cannot_displace_a_script_error(self):
+        guest = self.host.start_vm("web")
+        for number in range(100):
+            guest.call(Type.WRITE, "device/vif/0/state", 3 + number % 2)
+            if number == 41:
+                self.host.write("backend/vif/1/0/hotplug-error", "no bridge")
+        self.wait()
+        self.expect("web", "failed", "hotplug_error", "no bridge")
+
+    def test_guest_cannot_blame_the_backend_for_a_failed_detach(self):
+        guest = self.host.start_vm("web")
+        self.host.write("backend/vif/1/0/online", 0)
+        self.host.write("backend/vif/1/0/state", 5)
+        for state in (1, "invalid"):
+            guest.call(Type.WRITE, "device/vif/0/state", state)
+            self.wait()
+            self.expect("web", "failed", "unplug_timeout", "the guest has not released")
+
     def test_quota_stops_a_shutdown(self):
         guest = self.host.start_vm("web")
         self.host.write(f"{guest.home}/control/shutdown", "poweroff")

@@ -41,8 +41,15 @@ std::string_view subject_of(Component component) {
 
 void add_step(DeviceRecord& device, Component component, const Stamp& stamp, std::string text,
               bool is_error = false) {
-  if (device.steps.size() == kMaxDeviceSteps)
-    device.steps.erase(device.steps.begin() + kMaxDeviceSteps / 2);
+  if (device.steps.size() == kMaxDeviceSteps) {
+    // The guest's steps must not displace the script's last report.
+    const auto is_report = [](const DeviceStep& step) {
+      return step.component == Component::kHotplugScript;
+    };
+    auto dropped = device.steps.begin() + kMaxDeviceSteps / 2;
+    if (is_report(*dropped) && std::none_of(dropped + 1, device.steps.end(), is_report)) ++dropped;
+    device.steps.erase(dropped);
+  }
   device.steps.push_back(
       {{stamp, subject_of(component), std::move(text), is_error}, component, device.state});
 }
@@ -172,7 +179,12 @@ Wait unplug_wait(const DeviceState& state) {
   // No driver reacts to `online` alone.
   if (state.is_connected())
     return {Phase::kUnplug, Component::kToolstack, "close the offline device"};
-  const bool frontend_is_open = is_active(state.frontend) || state.frontend == Xenbus::kClosing;
+  // No other state that a guest writes releases a device that it has connected.
+  const bool frontend_is_open =
+      state.was_connected
+          ? state.frontend != Xenbus::kClosed && state.frontend != Xenbus::kAbsent &&
+                state.frontend != Xenbus::kOmitted
+          : is_active(state.frontend) || state.frontend == Xenbus::kClosing;
   if (state.backend == Xenbus::kClosed || state.backend == Xenbus::kAbsent)
     return {Phase::kUnplug, Component::kToolstack, "remove the device"};
   return frontend_is_open ? frontend_must(Phase::kUnplug, "release the device")
@@ -244,7 +256,10 @@ void DeviceRecord::apply(const NodeRole& role, const NodeChange& change, const S
     if (stamp.is_inferred || stamp.actor.domid != role.domid)
       set_disabled(*this, change.value == "1", stamp);
   } else if (role.key == "device-type") {
-    is_cdrom = change.value == "cdrom";
+    // A guest must not be able to excuse a device.
+    if (device_class == "vbd" &&
+        (stamp.is_inferred || stamp.actor.domid == 0 || stamp.actor.domid != role.domid))
+      is_cdrom = change.value == "cdrom";
   } else if (!is_frontend) {
     apply_backend_value(*this, role.key, change.value, stamp);
   }
