@@ -124,6 +124,24 @@ class CausesTest(unittest.TestCase):
             self.wait()
             self.expect("web", "failed", "unplug_timeout", "the guest has not released")
 
+    def test_other_refusals_of_a_driver_domain_do_not_hide_the_cause(self):
+        driver, guest = self.host.start_vm("net"), self.host.start_vm("web")
+
+        def flood():
+            for number in range(300):
+                driver.call(Type.WRITE, f"/other{number}", "", check=False)
+                if number % 5 == 4:
+                    self.wait(61)  # The daemon limits the rate of recorded refusals.
+
+        back = self.attach(guest, driver)[1]
+        flood()
+        driver.call(Type.WRITE, f"{back}/state", 2)
+        exhaust(driver, "node-size", back)
+        guest.call(Type.WRITE, "device/vif/1/state", 3)
+        flood()
+        self.expect("web", "failed", "quota_exceeded")
+        self.assertIn("net (dom1) has too many events", self.checker().text("why", "web"))
+
     def test_quota_stops_a_shutdown(self):
         guest = self.host.start_vm("web")
         self.host.write(f"{guest.home}/control/shutdown", "poweroff")

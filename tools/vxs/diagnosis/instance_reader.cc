@@ -43,6 +43,7 @@ using store::ObjectId;
 constexpr std::size_t kMaxValueBytes = 512;
 constexpr std::size_t kMaxBackends = 512;
 constexpr std::size_t kMaxServingDomains = 16;
+constexpr int kEventsPerChange = 16;
 constexpr int kMaxComparisonsForGuests = 16;
 /// Limits on the changes that are taken from one comparison of trees.
 constexpr std::size_t kMaxChanges = 16'384, kMaxChangesByGuest = 64;
@@ -107,12 +108,15 @@ class InstanceReader {
  private:
   // Selection of commits.
 
-  /// Adds the commits of `list` that are not older than the current one.
-  void enqueue(const CommitList& list, bool leaves_gap) {
+  /// Returns the instance's commits in `list` that are not older than the current one.
+  [[nodiscard]] std::span<const CommitRef> remaining(const CommitList& list) const {
     const std::uint64_t newest = location_.end_commit ? location_.end_commit->age : 0;
     const auto begin = std::ranges::lower_bound(list, newest, {}, &CommitRef::age);
-    const std::span commits(begin,
-                            std::ranges::upper_bound(begin, list.end(), age_, {}, &CommitRef::age));
+    return {begin, std::ranges::upper_bound(begin, list.end(), age_, {}, &CommitRef::age)};
+  }
+
+  void enqueue(const CommitList& list, bool leaves_gap) {
+    const auto commits = remaining(list);
     for (std::size_t i = 0; i < commits.size(); ++i) {
       if (i == kCommitsPerEnd && commits.size() > 2 * kCommitsPerEnd) {
         i = commits.size() - kCommitsPerEnd;
@@ -122,13 +126,34 @@ class InstanceReader {
     }
   }
 
+  /// Other guests can cause events in a driver domain. If there are too many, this also selects
+  /// those that directly follow the last changes to the instance's nodes in that domain.
+  void enqueue_events(DomId domid, const CommitList& list) {
+    enqueue(list, false);
+    const auto events = remaining(list);
+    if (domid == 0 || events.size() <= 2 * kCommitsPerEnd) return;
+    instance_.partly_read_domains.push_back(domid);
+    const auto changes = location_.commits.find(domid);
+    if (changes == location_.commits.end()) return;
+    const std::size_t limit = queue_.size() + kCommitsPerEnd;
+    for (const CommitRef& change : remaining(changes->second)) {
+      auto event = std::ranges::upper_bound(events, change.age, {}, &CommitRef::age);
+      for (int i = 0; i < kEventsPerChange && event != events.begin() && queue_.size() < limit;
+           ++i) {
+        --event;
+        queue_.emplace(event->age, event->id);
+      }
+    }
+  }
+
   /// Starts to read the nodes and events of a domain that serves the instance, or its own.
   void follow_domain(DomId domid) {
     if (domains_.size() == kMaxServingDomains || !domains_.insert(domid).second) return;
     const auto& shared = location_.shared->by_domain;
     if (const auto found = location_.commits.find(domid); found != location_.commits.end())
       enqueue(found->second, true);
-    if (const auto found = shared.find(domid); found != shared.end()) enqueue(found->second, false);
+    if (const auto found = shared.find(domid); found != shared.end())
+      enqueue_events(domid, found->second);
     if (!instance_.commits.empty()) queue_.erase(age_);  // It is being read.
     identify(domid);
   }

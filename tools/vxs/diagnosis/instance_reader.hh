@@ -23,8 +23,9 @@ struct InstanceCommit {
 };
 
 struct RecordedInstance {
-  diagnosis::InstanceHistory history;   ///< Has no records if the commits were all irrelevant.
-  std::vector<InstanceCommit> commits;  ///< Oldest first.
+  diagnosis::InstanceHistory history;      ///< Has no records if the commits were all irrelevant.
+  std::vector<InstanceCommit> commits;     ///< Oldest first.
+  std::vector<DomId> partly_read_domains;  ///< They have too many events to read them all.
 };
 
 /// `now_us` is the time up to which the history is complete. The cost is bounded, whatever a guest
