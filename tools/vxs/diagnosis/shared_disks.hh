@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -28,9 +29,10 @@ class SharedDiskFinder {
   };
 
   /// Returns "" if the node is missing, or the history lacks part of its value.
-  [[nodiscard]] std::string read(const std::string& path) const;
+  [[nodiscard]] Result<std::string> read(const std::string& path) const;
+  [[nodiscard]] Result<std::optional<Disk>> writable_disk(const std::string& backend) const;
   [[nodiscard]] Result<std::vector<Disk>> writable_disks(DomId host) const;
-  [[nodiscard]] bool can_write(DomId domid) const;
+  [[nodiscard]] Result<bool> can_write(DomId domid) const;
 
   store::reader::TreeView tree_;
   std::map<DomId, std::vector<Disk>> disks_;  ///< By backend domain.
