@@ -195,6 +195,8 @@ class CausesTest(unittest.TestCase):
             self.host.start_vm(name)
         checker = self.checker()
         self.assertIn("vxs stop", checker.check_vm("web"))
+        dependent, = checker.objects("why", "dom1", *at)[0]["dependents"]
+        self.assertEqual(checker.objects("why", "dom{domid}@{seq}".format(**dependent))[0]["vm"], "web")
         self.assertIn("leak7", checker.check_vm("leaky", *at))
         self.assertIn("this domain has ended since", checker.text("why", "leaky", *at))
         self.assertIn("data/old", checker.check(checker.text("read", "leaky:data/old", *at),

@@ -139,6 +139,7 @@ Json diagnosis_json(const diagnosis::Diagnosis& diagnosis, const SpanMedians& me
     Json& item = json["dependents"].emplace_back();
     add_text(item, "vm", dependent.name);
     item["domid"] = dependent.domid;
+    item["seq"] = dependent.seq;
     item["devices"] = dependent.devices;
   }
   return json;

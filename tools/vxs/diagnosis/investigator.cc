@@ -163,12 +163,14 @@ Result<std::vector<Dependent>> Investigator::dependents(const Instance& instance
   std::vector<Dependent> dependents;
   if (vm.domid == 0) return dependents;
   store::ObjectId root = head_.tree;
+  Seq seq = head_.seq;
   const auto stop = std::ranges::find_if(instance.commits, [&](const InstanceCommit& commit) {
     return commit.seq >= vm.cutoff.at.seq;
   });
   if (vm.ended_at && stop != instance.commits.end() && !stop->parent.is_null()) {
     const auto parent = VXS_TRY(reader::read_commit_head(*repository_, stop->parent));
     root = parent.tree;
+    seq = parent.seq;
   }
   const reader::TreeView tree(*repository_, root);
   const auto add = [&](const reader::NodeChange& node) {
@@ -182,8 +184,8 @@ Result<std::vector<Dependent>> Investigator::dependents(const Instance& instance
     if (!link || tree.value(*link).value_or("") != node.path) return true;
     auto dependent = std::ranges::find(dependents, *role.domid, &Dependent::domid);
     if (dependent == dependents.end())
-      dependent =
-          dependents.insert(dependent, {*role.domid, reader::vm_name_in(tree, *role.domid), {}});
+      dependent = dependents.insert(dependent,
+                                    {*role.domid, reader::vm_name_in(tree, *role.domid), {}, seq});
     dependent->devices.push_back(xen::device_name(device_class, role.device_id));
     return true;
   };

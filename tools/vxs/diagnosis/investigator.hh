@@ -24,6 +24,7 @@ struct Dependent {
   DomId domid = 0;
   std::string name;                  ///< Formatted as in commit messages.
   std::vector<std::string> devices;  ///< Not escaped.
+  Seq seq = 0;                       ///< A revision at which the VM had this domid.
 };
 
 /// The typical duration of each kind of span on this host.

@@ -215,9 +215,7 @@ function Diagnosis({ instance, listed, vm, instances, route }) {
           ${dependents.map(
             (item) => html`
               <span>
-                <a
-                  href=${routeUrl('timeline', { vm: item.vm ? vmLabel(item) : `dom${item.domid}` })}
-                >
+                <a href=${routeUrl('timeline', { vm: `dom${item.domid}@${item.seq}` })}>
                   ${vmLabel(item)}
                 </a>${' '}
                 <small>${item.devices.join(', ')}</small>
