@@ -333,7 +333,7 @@ HypervisorResult<std::vector<DomainInfo>> DomainList::find_all(
 HypervisorResult<std::vector<DomId>> DomainList::find_dying() const {
   std::vector<DomId> domids;
   const std::optional<std::uint32_t> version = hypercalls_->sysctl_version;
-  if (!version) return domids;
+  if (!version) return tl::unexpected(ENOSYS);
   for (DomId first = 0;;) {
     const auto records = VXS_TRY(hypercalls_->list(*version, first, kDomainsPerCall));
     for (const DomainRecord& record : records) {

@@ -116,7 +116,7 @@ class Hypervisor {
   /// IDs may be omitted, because each costs a hypercall. Too expensive to call per request.
   [[nodiscard]] virtual HypervisorResult<std::vector<DomainInfo>> domains(
       std::span<const DomId> domids) = 0;
-  /// Returns all dying domains, or none if Xen permits only queries for single domains.
+  /// Returns all dying domains. Errors: ENOSYS if Xen permits only queries for single domains.
   [[nodiscard]] virtual HypervisorResult<std::vector<DomId>> dying_domains() { return {}; }
 };
 

@@ -32,8 +32,8 @@ HypervisorResult<void> ZombieTracker::prune() {
 
 HypervisorResult<std::vector<Zombie>> ZombieTracker::find() {
   // An earlier daemon process may have released some of them.
-  const auto dying = VXS_TRY(hypervisor_->dying_domains());
-  for (const DomId domid : dying) {
+  const auto dying = hypervisor_->dying_domains();
+  for (const DomId domid : dying.value_or(std::vector<DomId>())) {
     if (domains_.find(domid) == nullptr) releases_.try_emplace(domid, Release{start_us_});
   }
   VXS_TRY(prune());
@@ -43,6 +43,7 @@ HypervisorResult<std::vector<Zombie>> ZombieTracker::find() {
     release.time_us = std::min(release.time_us, now_us);  // The clock may have been set back.
     if (now_us - release.time_us >= kGraceUs) zombies.push_back({domid, release.time_us});
   }
+  if (zombies.empty() && !dying) return tl::unexpected(dying.error());
   std::ranges::stable_sort(zombies, {}, &Zombie::since_us);
   return zombies;
 }

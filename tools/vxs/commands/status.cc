@@ -198,6 +198,9 @@ void write_problems(const Context& context, const std::vector<Problem>& problems
   out.write("\n");
 }
 
+/// False for version 0.3.0, and if Xen does not let the daemon list the domains.
+bool sees_zombies(const client::Status& daemon) { return !daemon.rings || daemon.zombie_domains; }
+
 /// Prints one row for each component, truncated at the terminal's width.
 class SummaryWriter {
  public:
@@ -305,6 +308,7 @@ class SummaryWriter {
     row("daemon", fmt::format("version {}, pid {}, supervisor {}, {}", daemon.version.value_or(""),
                               number(daemon.pid), state(daemon.supervisor),
                               count(daemon.restarts, "restart")));
+    if (!sees_zombies(daemon)) row("", "cannot check for zombie domains");
   }
 
   void write_replicator(const client::ReplicatorStatus& replicator) {
@@ -422,6 +426,7 @@ int run(Context& context, const StatusOptions& options) {
   const auto problems = find_all_problems(context.common, *health);
   const auto ha_member = health->ha_store ? health->ha_store->replicator : std::nullopt;
   const auto& replicator = health->replicator;
+  const bool is_complete = health->permission_errors.empty() && (!daemon || sees_zombies(*daemon));
   Json json = empty_status_json(context.common);
   json["problems"] = problems_json(problems);
   json["daemon"] = daemon ? status_json(*daemon) : Json();
@@ -434,14 +439,14 @@ int run(Context& context, const StatusOptions& options) {
   if (context.json()) {
     context.out.write(json_line("status", json));
   } else if (options.all) {
-    write_problems(context, problems, health->permission_errors.empty(), ~std::size_t{0});
+    write_problems(context, problems, is_complete, ~std::size_t{0});
     write_section(context.out, "daemon", json["daemon"], json["daemon_error"]);
     write_section(context.out, "journal", json["journal"]);
     write_section(context.out, "history", json["history"], json["history_error"]);
     write_section(context.out, "replication", json["replication"]);
     write_section(context.out, "HA store", json["ha_store"]);
   } else {
-    write_problems(context, problems, health->permission_errors.empty(), kMaxProblemRows);
+    write_problems(context, problems, is_complete, kMaxProblemRows);
     SummaryWriter(context, *health).write(history);
   }
   context.out.flush();

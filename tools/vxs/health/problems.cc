@@ -197,8 +197,6 @@ class ProblemFinder {
             if (value == T::kUnknown) names.emplace_back(field.name);
           }
         });
-    // Version 0.3.0 lacks this field, and it does not apply without Xen.
-    if (daemon.rings && !daemon.zombie_domains) names.emplace_back("zombie_domains");
     if (names.empty()) return;
     add("status-incomplete",
         fmt::format("The daemon's status has no valid value for {}.", fmt::join(names, ", ")),

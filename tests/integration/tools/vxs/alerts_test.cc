@@ -245,7 +245,7 @@ std::vector<Scenario> scenarios() {
        host_with({.history_state = HistoryState::kUnknown}),
        {"status-incomplete"}},
       {"zombie", host_with({.zombie_domains = DomainList{{5}}}), {"zombie-domains"}},
-      {"daemon that cannot report zombies", host_with({.rings = 1}), {"status-incomplete"}},
+      {"daemon that cannot report zombies", host_with({.rings = 1})},
       {"disabled guest", host_with({.disabled_guests = DomainList{{5}}}), {"guests-disabled"}},
       {"no disabled guest", host_with({.disabled_guests = DomainList()})},
       {"poison request", host_with({.poison_requests = 1}), {"poison-requests"}},

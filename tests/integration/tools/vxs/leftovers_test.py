@@ -45,6 +45,16 @@ class LeftoversTest(unittest.TestCase):
         self.host.advance(MINUTE)
         self.assertEqual(self.zombies(), 1)
 
+    def test_status_reports_that_xen_permits_no_listing(self):
+        self.host.shut_down()
+        self.host.environment["FAKEXEN_RELEASE"] = "future-sysctl"
+        self.host.boot()
+        self.assertIn("cannot check for zombie domains", self.host.vxs("status").stdout)
+        self.assertIn('{problem="status-incomplete"} 0', self.host.vxs("metrics").stdout)
+        self.host.client.call(Type.RELEASE, self.host.start_vm("c").domid)
+        self.host.advance(MINUTE)
+        self.assertEqual(self.zombies(), 1)
+
     def causes(self, *options):
         self.host.sync()
         lines = self.host.vxs("--json", *options, check=False).stdout.splitlines()
