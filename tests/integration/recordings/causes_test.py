@@ -140,7 +140,7 @@ class CausesTest(unittest.TestCase):
         guest.call(Type.WRITE, "device/vif/1/state", 3)
         flood()
         self.expect("web", "failed", "quota_exceeded")
-        self.assertIn("net (dom1) has too many events", self.checker().text("why", "web"))
+        self.assertIn("Not all events of net (dom1)", self.checker().text("--json", "why", "web"))
 
     def test_quota_stops_a_shutdown(self):
         guest = self.host.start_vm("web")

@@ -92,13 +92,12 @@ Result<std::optional<Instance>> InstanceLinker::diagnose(const InstanceLocation&
   if (recorded.history.previous_run || !recorded.history.shared_disks.empty() || !inherited.empty())
     instance.diagnosis = diagnosis::diagnose(recorded.history, inherited);
   VXS_TRY(excuse_if_stub_domain(instance));
-  if (!instance.diagnosis.findings.empty()) {
-    for (const DomId domid : recorded.partly_read_domains) {
-      instance.diagnosis.notes.push_back(
-          fmt::format("{} has too many events to examine them all, so the cause may be among those "
-                      "that 'vxs log --op refused --by {}' lists",
-                      vm.label_of(domid), vm.operand_of(domid)));
-    }
+  for (const DomId domid : recorded.partly_read_domains) {
+    if (instance.diagnosis.findings.empty()) break;
+    instance.diagnosis.findings.front().hint += fmt::format(
+        ". Not all events of {} were examined, because there are too many; 'vxs log --op refused "
+        "--by {}' lists its refused requests",
+        vm.label_of(domid), vm.operand_of(domid));
   }
   if (seeks_loop) VXS_TRY(note_missing_runs(instance.diagnosis));
   if (depth_ == Depth::kContext) VXS_TRY(note_change_before_crash(instance));

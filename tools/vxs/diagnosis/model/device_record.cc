@@ -256,10 +256,11 @@ void DeviceRecord::apply(const NodeRole& role, const NodeChange& change, const S
     if (stamp.is_inferred || stamp.actor.domid != role.domid)
       set_disabled(*this, change.value == "1", stamp);
   } else if (role.key == "device-type") {
-    // A guest must not be able to excuse a device.
-    if (device_class == "vbd" &&
-        (stamp.is_inferred || stamp.actor.domid == 0 || stamp.actor.domid != role.domid))
-      is_cdrom = change.value == "cdrom";
+    // A guest must not be able to excuse a device, not even during a gap.
+    const bool is_by_toolstack = stamp.is_inferred
+                                     ? change.kind == ChangeKind::kCreate
+                                     : stamp.actor.domid == 0 || stamp.actor.domid != role.domid;
+    if (device_class == "vbd" && is_by_toolstack) is_cdrom = change.value == "cdrom";
   } else if (!is_frontend) {
     apply_backend_value(*this, role.key, change.value, stamp);
   }
