@@ -142,6 +142,15 @@ class CausesTest(unittest.TestCase):
         self.expect("web", "failed", "quota_exceeded")
         self.assertIn("Not all events of net (dom1)", self.checker().text("--json", "why", "web"))
 
+    def test_xenopsd_waits_five_minutes_for_a_detach(self):
+        self.host.write(f"{self.host.start_vm('web').home}/domain-type", "pv")
+        self.host.write("backend/vif/1/0/online", 0)
+        self.host.write("backend/vif/1/0/state", 5)
+        self.wait(1)
+        self.expect("web", "in_progress")
+        self.wait(5)
+        self.expect("web", "failed", "unplug_timeout")
+
     def test_quota_stops_a_shutdown(self):
         guest = self.host.start_vm("web")
         self.host.write(f"{guest.home}/control/shutdown", "poweroff")

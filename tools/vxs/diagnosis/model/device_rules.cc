@@ -853,6 +853,13 @@ class DeviceRules {
   [[nodiscard]] const Stamp& detach_request() const { return *device_.detach_requested_at; }
   [[nodiscard]] bool is_teardown() const { return detach_request().seq >= vm_.cutoff.at.seq; }
 
+  /// xenopsd waits longer than libxl, but a removal shows that it has stopped waiting.
+  [[nodiscard]] std::int64_t close_timeout() const {
+    constexpr std::int64_t kXenopsdTimeout = 5 * kMinute;  // The default of hotplug_timeout.
+    const bool is_xenopsd = vm_.toolstack == Lifecycle::Toolstack::kXenopsd;
+    return is_xenopsd && is_open() && !vm_.ended_at ? kXenopsdTimeout : kCloseTimeout;
+  }
+
   /// Returns the last error that `component` reported during the removal, or null.
   [[nodiscard]] const DeviceStep* removal_error(Component component) const {
     for (const DeviceStep& step : steps_ | std::views::reverse) {
@@ -901,7 +908,7 @@ class DeviceRules {
     const std::string waited = format_elapsed(waited_us());
     return judge(
         kFrontendDriver,
-        {Cause::kUnplugTimeout, kCloseTimeout,
+        {Cause::kUnplugTimeout, close_timeout(),
          is_open() ? fmt::format("the guest has not released {} for {}, so it is still attached",
                                  name_, waited)
                    : fmt::format("the guest did not release {} for {}", name_, waited),
@@ -913,7 +920,7 @@ class DeviceRules {
     if (is_teardown() && device_.is_served_by_qemu()) return std::nullopt;
     const DeviceStep* const error = removal_error(Component::kBackend);
     return judge(backend_name(),
-                 {Cause::kUnplugTimeout, kCloseTimeout,
+                 {Cause::kUnplugTimeout, close_timeout(),
                   fmt::format("{} did not close {}{}", backend_name(), name_,
                               error == nullptr ? "" : ": " + with_error_name(error->text)),
                   "Read " + backend_log()});
@@ -930,7 +937,7 @@ class DeviceRules {
                                  ? fmt::format("Detach {} again to remove its nodes, and read {}",
                                                name_, toolstack_log(vm_))
                                  : "Read " + toolstack_log(vm_);
-    if (closing_us > kCloseTimeout + kTimeoutTolerance && state_.frontend != Xenbus::kAbsent) {
+    if (closing_us > close_timeout() + kTimeoutTolerance && state_.frontend != Xenbus::kAbsent) {
       return judge(
           requester,
           {Cause::kUnplugTimeout, kReactionTime,

@@ -52,7 +52,8 @@ TEST_P(Removal, ScriptHangs) {
 }
 
 TEST_P(Removal, BackendNeverCloses) {
-  expect_in_both([&] { vm.after(10); }, "failed vif0 unplug_timeout", "did not close vif0");
+  const int timeout = vm.toolstack.starts_with("xenopsd") ? 300 : 10;
+  expect_in_both([&] { vm.after(timeout); }, "failed vif0 unplug_timeout", "did not close vif0");
 }
 
 TEST_P(Removal, ForceAfterTimeoutBecomesNoteAfterAnHour) {
