@@ -32,8 +32,9 @@ Result<std::optional<SharedDiskFinder::Disk>> SharedDiskFinder::writable_disk(
   std::string settings = backend;
   if (role.host_domid != 0) {
     // A driver domain can write its backends, so use the toolstack's own record of the device.
-    std::string link = VXS_TRY(read(
-        fmt::format("{}/device/vbd/{}/backend", xen::xenops_path(*role.domid), role.device_id)));
+    std::string link =
+        VXS_TRY(read(fmt::format("{}/{}vbd/{}/backend", xen::xenops_path(*role.domid),
+                                 xen::kFrontendPrefix, role.device_id)));
     if (link != backend) {
       settings = xen::libxl_device_path(*role.domid, role.device_class, role.device_id);
       link = VXS_TRY(read(settings + "/backend"));
