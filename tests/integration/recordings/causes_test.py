@@ -124,14 +124,16 @@ class CausesTest(unittest.TestCase):
             self.wait()
             self.expect("web", "failed", "unplug_timeout", "the guest has not released")
 
-    def test_other_refusals_of_a_driver_domain_do_not_hide_the_cause(self):
+    def test_other_events_of_a_driver_domain_do_not_hide_the_cause(self):
         driver, guest = self.host.start_vm("net"), self.host.start_vm("web")
 
         def flood():
+            """These removals share the reader's limit with refusals, whose rate the daemon limits."""
             for number in range(300):
-                driver.call(Type.WRITE, f"/other{number}", "", check=False)
-                if number % 5 == 4:
-                    self.wait(61)  # The daemon limits the rate of recorded refusals.
+                self.host.write(f"{driver.home}/backend/vbd/9", "")
+                self.host.client.call(Type.RM, f"{driver.home}/backend/vbd")
+                if number % 20 == 19:
+                    self.host.sync()
 
         back = self.attach(guest, driver)[1]
         flood()
