@@ -17,6 +17,7 @@
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/context/missing.hh"
 #include "tools/vxs/context/since.hh"
 #include "tools/vxs/diagnosis/explanation.hh"
@@ -89,10 +90,31 @@ Result<Instance> find_instance(const Investigator& investigator, const std::stri
                        "invalid; run 'vxs why' and read the toolstack's output");
 }
 
+/// Returns the released domains that Xen still lists. Only the running daemon knows them, so they
+/// are notes: a verdict depends on the history alone.
+std::set<DomId> find_zombies(const Context& context) {
+  const auto location = context.source.location();
+  const auto& daemon = context.source.daemon();
+  if (!location || !daemon || !daemon->zombie_domains ||
+      !is_same_directory(daemon->history_repository.value_or(""), location->history_dir))
+    return {};
+  return {daemon->zombie_domains->domids.begin(), daemon->zombie_domains->domids.end()};
+}
+
+std::string zombie_note(const Context& context, std::string_view subject) {
+  return with_source(context.common,
+                     fmt::format("Xen has not freed {}; run 'vxs status' for advice", subject));
+}
+
 Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
-                           const WhyOptions& options) {
+                           const WhyOptions& options, const std::set<DomId>& zombies) {
   Instance instance = VXS_TRY(find_instance(investigator, options.vm));
   diagnosis::Diagnosis& diagnosis = instance.diagnosis;
+  if (zombies.contains(diagnosis.vm.domid) && !diagnosis.vm.ended_by_host_reboot) {
+    const auto newest = investigator.find(fmt::format("dom{}", diagnosis.vm.domid));
+    if (newest && newest->first_seq == instance.first_seq)
+      diagnosis.notes.push_back(zombie_note(context, "this domain, so it is a zombie"));
+  }
   if (!options.device.empty()) {
     const auto devices =
         VXS_TRY(select_devices(diagnosis, fmt::format("{}", fmt::join(options.device, " "))));
@@ -120,7 +142,7 @@ class HostOverview {
         investigator_(investigator),
         at_(std::move(at)) {}
 
-  Result<Verdict> run(const std::string& since_text) {
+  Result<Verdict> run(const std::string& since_text, bool has_zombies) {
     const auto since = VXS_TRY(parse_since(repository_, since_text));
     InstanceQuery query{.after_seq = since.seq, .since_us = since.time_us};
     // Someone who ingests a log wants to know about all of it.
@@ -160,6 +182,9 @@ class HostOverview {
     } else {
       write_summary(since_us);
       VXS_TRY(write_text());
+      if (has_zombies)
+        write_wrapped(context_.out, Colour::kYellow,
+                      "Note: " + zombie_note(context_, "every destroyed domain") + '.');
       if (!scope.empty()) write_wrapped(context_.out, Colour::kNone, "Scope: " + scope);
     }
     VXS_TRY(note_missing(
@@ -262,10 +287,11 @@ int run(Context& context, const WhyOptions& options) {
   if (!repository) return report(context, repository.error());
   const auto investigator = Investigator::open(context.common, *repository, is_current, options.at);
   if (!investigator) return report(context, investigator.error());
-  const auto verdict =
-      options.vm.empty()
-          ? HostOverview(context, *repository, *investigator, options.at).run(options.since)
-          : explain_vm(context, *investigator, options);
+  const auto zombies = is_current && options.at.empty() ? find_zombies(context) : std::set<DomId>();
+  const auto verdict = options.vm.empty()
+                           ? HostOverview(context, *repository, *investigator, options.at)
+                                 .run(options.since, !zombies.empty())
+                           : explain_vm(context, *investigator, options, zombies);
   if (verdict) return exit_code_of(*verdict);
   // A script must be able to tell a VM that failed from one that cannot be found.
   const int exit_code = report(context, verdict.error());

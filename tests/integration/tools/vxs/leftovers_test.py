@@ -32,6 +32,9 @@ class LeftoversTest(unittest.TestCase):
             self.assertEqual(self.zombies(), 0)
             self.host.advance(MINUTE)
             self.assertIn("1 released domain (dom1)", self.host.vxs("status").stdout)
+            for arguments, is_noted in ((), True), (("a",), True), (("b",), False), (("a", "--at", "HEAD~1"), False):
+                output = self.host.vxs("why", *arguments, check=False).stdout
+                self.assertEqual("Xen has not freed" in output, is_noted, output)
             pid = self.host.status()["pid"]
             os.kill(pid, signal.SIGKILL)
             self.host.wait_for(lambda status: status["pid"] != pid, "the daemon has restarted")
