@@ -52,6 +52,19 @@ std::string with_error_name(const std::string& report) {
   return found == kNames.end() ? report : fmt::format("{} ({})", report, found->second);
 }
 
+/// Whether the process that serves the device also started its removal. A log names only the
+/// connection, and a boundary hides who served the device.
+bool is_detached_by_backend(const DeviceRecord& device) {
+  const Stamp& request = *device.detach_requested_at;
+  if (request.is_inferred || !device.is_served_by_qemu()) return false;
+  if (request.actor.domid == 0 && request.actor.name.find("qemu") != std::string::npos) return true;
+  return request.actor != device.created_at.actor &&
+         std::ranges::any_of(device.steps_before(request.seq), [&](const DeviceStep& step) {
+           return step.component == Component::kBackend && is_active(step.state.backend) &&
+                  !step.stamp.is_inferred && step.stamp.actor == request.actor;
+         });
+}
+
 /// The rules for the steps of a device up to a cutoff.
 class DeviceRules {
  public:
@@ -93,6 +106,18 @@ class DeviceRules {
 
   /// Finds the error of a script that ran after the device had been removed.
   [[nodiscard]] DeviceAssessment assess_late_script() const { return with(removal_script_error()); }
+
+  /// Reports that the backend removed the device at the cutoff, although it was still online.
+  [[nodiscard]] DeviceAssessment assess_removal_by_backend() const {
+    DeviceAssessment result = with(error_finding(
+        state_.was_connected ? Cause::kDisconnected : Cause::kBackendError, cutoff_.at,
+        fmt::format("{} removed {} without a request, so QEMU probably exited{}", backend_name(),
+                    name_, state_.was_connected ? "" : " or could not set it up"),
+        "Check that QEMU is running, and read " + backend_log()));
+    if (wait_ && is_emulated() && is_unused()) result.finding->headline = "lost " + name_;
+    result.finding->evidence.assign(device_.steps.begin(), device_.steps.end());
+    return result;
+  }
 
  private:
   using Rule = std::optional<Finding> (DeviceRules::*)() const;
@@ -976,7 +1001,7 @@ DeviceAssessment assess_unplugged_device(const Lifecycle& vm, const DeviceRecord
   // A toolstack may undo a hot-plug that failed, and QEMU removes a disk that it cannot open.
   const bool is_undone =
       !request.is_inferred && !device.connected_at &&
-      (request.actor == device.created_at.actor || request.actor.name.starts_with("qemu"));
+      (request.actor == device.created_at.actor || is_detached_by_backend(device));
   const Cutoff cutoff{is_undone ? Cutoff::Kind::kAborted : Cutoff::Kind::kRemoved, request};
   DeviceAssessment before = DeviceRules(vm, device, cutoff).assess_connection();
   result.connection_finding = before.finding;
@@ -985,7 +1010,16 @@ DeviceAssessment assess_unplugged_device(const Lifecycle& vm, const DeviceRecord
     result.outcome = before.outcome;
     result.finding = std::move(before.finding);
   }
-  return result;
+  // The toolstack terminates QEMU before it removes the devices.
+  const bool starts_teardown = vm.cutoff.kind != Cutoff::Kind::kOpen && !vm.has_crashed() &&
+                               vm.cutoff.at.time_us - request.time_us < kReactionTime;
+  const bool is_explained = is_undone && result.outcome == Outcome::kFailed;
+  if (!is_detached_by_backend(device) || device.is_offline || starts_teardown || is_explained ||
+      (device.is_cdrom && vm.is_hvm && !device.connected_at))
+    return result;
+  DeviceAssessment loss = DeviceRules(vm, device, cutoff).assess_removal_by_backend();
+  result.connection_finding = loss.connection_finding = loss.finding;
+  return is_undone && device.is_hotplugged && !is_recent ? result : loss;
 }
 
 }  // namespace

@@ -358,6 +358,37 @@ TEST(HotPlug, GuestIgnoresPciReconfiguration) {
   }
 }
 
+constexpr const char* kQdisk = "/local/domain/0/backend/qdisk/5/51728";
+
+Scenario with_qdisk(std::string_view qemu, std::string_view state) {
+  Scenario vm;
+  vm.run().add_device("vbd", 51728, "qdisk");
+  vm.by(qemu).write(std::string(kQdisk) + "/state", state);
+  if (state == "4") vm.frontend_state("4", "vbd/51728").after(60);
+  return vm;
+}
+
+Scenario& remove_qdisk(Scenario& vm, std::string_view author) {
+  return vm.by(author).remove("device/vbd/51728").after(0.01).remove(kQdisk);
+}
+
+TEST(FailedDevice, BackendRemovesItsOwnDevice) {
+  for (const char* const qemu : {"xen-qemu-system[50]", "wrapper[50]"}) {
+    Scenario early = with_qdisk(qemu, "2"), late = with_qdisk(qemu, "4");
+    EXPECT_EQ(remove_qdisk(early, qemu).result(), "failed xvdb backend_error");
+    EXPECT_EQ(remove_qdisk(late, qemu).after(7200).result(), "failed xvdb disconnected");
+    EXPECT_EQ(late.destroy().result(), "failed xvdb disconnected");
+  }
+}
+
+TEST(HotPlug, RequestedRemovalOfQdiskIsClean) {
+  const char* const qemu = "xen-qemu-system[50]";
+  Scenario detached = with_qdisk(qemu, "4"), destroyed = detached, forced = detached;
+  EXPECT_EQ(remove_qdisk(detached.request_detach("qdisk/5/51728"), qemu).result(), "healthy");
+  EXPECT_EQ(remove_qdisk(destroyed, qemu).after(0.1).destroy().result(), "healthy");
+  EXPECT_EQ(remove_qdisk(forced, "xl[9]").result(), "healthy");
+}
+
 TEST(FailedDevice, TapbackActsAfterScript) {
   Scenario vm;
   vm.toolstack = "xenopsd-xc[5]";
