@@ -113,7 +113,7 @@ class DeviceRules {
         state_.was_connected ? Cause::kDisconnected : Cause::kBackendError, cutoff_.at,
         fmt::format("{} removed {} without a request, so QEMU probably exited{}", backend_name(),
                     name_, state_.was_connected ? "" : " or could not set it up"),
-        "Check that QEMU is running, and read " + backend_log()));
+        silent_backend_hint()));
     if (wait_ && is_emulated() && is_unused()) result.finding->headline = "lost " + name_;
     result.finding->evidence.assign(device_.steps.begin(), device_.steps.end());
     return result;
@@ -218,6 +218,11 @@ class DeviceRules {
     if (device_.backend_class == "vbd3")
       return "the messages of tapback and tapdisk in the system log" + in_backend_domain();
     return "the kernel log (dmesg) of " + vm_.label_of(device_.backend_domid);
+  }
+  /// A QEMU that was killed logs nothing.
+  [[nodiscard]] std::string silent_backend_hint() const {
+    const bool may_run = device_.is_served_by_qemu() && !vm_.ended_at;
+    return (may_run ? "Check that QEMU is running, and read " : "Read ") + backend_log();
   }
   /// Only for a script that reported an error. Otherwise, its caller has the reason.
   [[nodiscard]] std::string script_log() const {
@@ -683,7 +688,7 @@ class DeviceRules {
                    {Cause::kBackendTimeout, kReactionTime,
                     fmt::format("{} did not {}; the frontend of {} has been waiting for {}",
                                 backend_name(), wait_->action, name_, format_elapsed(waited_us())),
-                    "Read " + backend_log()});
+                    silent_backend_hint()});
     }
     // libxl starts QEMU after it has added the disks. The rules for the VM judge that stage.
     const bool awaits_qemu = device_.is_served_by_qemu() && device_.backend_domid == 0 &&
@@ -941,7 +946,7 @@ class DeviceRules {
                  {Cause::kUnplugTimeout, kCloseTimeout,
                   fmt::format("{} did not close {}{}", backend_name(), name_,
                               error == nullptr ? "" : ": " + with_error_name(error->text)),
-                  "Read " + backend_log()});
+                  silent_backend_hint()});
   }
 
   /// The script runs in this state, and does not report success.
