@@ -1003,6 +1003,15 @@ DeviceAssessment assess_unplugged_device(const Lifecycle& vm, const DeviceRecord
   const Stamp& request = *device.detach_requested_at;
   DeviceAssessment result = DeviceRules(vm, device, vm.cutoff).assess_detach();
   if (device.steps_before(request.seq).empty()) return result;
+  const bool is_unrequested = is_detached_by_backend(device) && !device.is_offline;
+  // The toolstack terminates QEMU before it removes the devices.
+  const bool starts_teardown = vm.cutoff.kind != Cutoff::Kind::kOpen && !vm.has_crashed() &&
+                               vm.cutoff.at.time_us - request.time_us < kReactionTime;
+  if (is_unrequested && starts_teardown) {
+    result = DeviceRules(vm, device, {vm.cutoff.kind, request}).assess_connection();
+    result.connection_finding = result.finding;
+    return result;
+  }
   // A toolstack may undo a hot-plug that failed, and QEMU removes a disk that it cannot open.
   const bool is_undone =
       !request.is_inferred && !device.connected_at &&
@@ -1015,12 +1024,8 @@ DeviceAssessment assess_unplugged_device(const Lifecycle& vm, const DeviceRecord
     result.outcome = before.outcome;
     result.finding = std::move(before.finding);
   }
-  // The toolstack terminates QEMU before it removes the devices.
-  const bool starts_teardown = vm.cutoff.kind != Cutoff::Kind::kOpen && !vm.has_crashed() &&
-                               vm.cutoff.at.time_us - request.time_us < kReactionTime;
   const bool is_explained = is_undone && result.outcome == Outcome::kFailed;
-  if (!is_detached_by_backend(device) || device.is_offline || starts_teardown || is_explained ||
-      (device.is_cdrom && vm.is_hvm && !device.connected_at))
+  if (!is_unrequested || is_explained || (device.is_cdrom && vm.is_hvm && !device.connected_at))
     return result;
   DeviceAssessment loss = DeviceRules(vm, device, cutoff).assess_removal_by_backend();
   result.connection_finding = loss.connection_finding = loss.finding;

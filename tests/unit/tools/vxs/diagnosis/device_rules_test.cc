@@ -386,6 +386,7 @@ TEST(HotPlug, RequestedRemovalOfQdiskIsClean) {
   Scenario detached = with_qdisk(qemu, "4"), destroyed = detached, forced = detached;
   EXPECT_EQ(remove_qdisk(detached.request_detach("qdisk/5/51728"), qemu).result(), "healthy");
   EXPECT_EQ(remove_qdisk(destroyed, qemu).after(0.1).destroy().result(), "healthy");
+  EXPECT_EQ(destroyed.outcomes().find("removed"), std::string::npos);
   EXPECT_EQ(remove_qdisk(forced, "xl[9]").result(), "healthy");
 }
 
