@@ -100,6 +100,57 @@ class CausesTest(unittest.TestCase):
             self.expect(name, "failed", "permission_denied")
             self.assertIn("state", self.checker().check_vm(name))
 
+    def test_guest_cannot_excuse_a_device(self):
+        guest = self.host.start_vm("web")
+        guest.call(Type.WRITE, f"{self.attach(guest)[0]}/device-type", "cdrom")
+        self.wait()
+        self.expect("web", "failed", "frontend_timeout")
+
+    def test_guest_cannot_displace_a_script_error(self):
+        guest = self.host.start_vm("web")
+        for number in range(100):
+            guest.call(Type.WRITE, "device/vif/0/state", 3 + number % 2)
+            if number == 41:
+                self.host.write("backend/vif/1/0/hotplug-error", "no bridge")
+        self.wait()
+        self.expect("web", "failed", "hotplug_error", "no bridge")
+
+    def test_guest_cannot_blame_the_backend_for_a_failed_detach(self):
+        guest = self.host.start_vm("web")
+        self.host.write("backend/vif/1/0/online", 0)
+        self.host.write("backend/vif/1/0/state", 5)
+        for state in (1, "invalid"):
+            guest.call(Type.WRITE, "device/vif/0/state", state)
+            self.wait()
+            self.expect("web", "failed", "unplug_timeout", "the guest has not released")
+
+    def test_other_refusals_of_a_driver_domain_do_not_hide_the_cause(self):
+        driver, guest = self.host.start_vm("net"), self.host.start_vm("web")
+
+        def flood():
+            for number in range(300):
+                driver.call(Type.WRITE, f"/other{number}", "", check=False)
+                if number % 5 == 4:
+                    self.wait(61)  # The daemon limits the rate of recorded refusals.
+
+        back = self.attach(guest, driver)[1]
+        flood()
+        driver.call(Type.WRITE, f"{back}/state", 2)
+        exhaust(driver, "node-size", back)
+        guest.call(Type.WRITE, "device/vif/1/state", 3)
+        flood()
+        self.expect("web", "failed", "quota_exceeded")
+        self.assertIn("Not all events of net (dom1)", self.checker().text("--json", "why", "web"))
+
+    def test_xenopsd_waits_five_minutes_for_a_detach(self):
+        self.host.write(f"{self.host.start_vm('web').home}/domain-type", "pv")
+        self.host.write("backend/vif/1/0/online", 0)
+        self.host.write("backend/vif/1/0/state", 5)
+        self.wait(1)
+        self.expect("web", "in_progress")
+        self.wait(5)
+        self.expect("web", "failed", "unplug_timeout")
+
     def test_quota_stops_a_shutdown(self):
         guest = self.host.start_vm("web")
         self.host.write(f"{guest.home}/control/shutdown", "poweroff")
@@ -153,6 +204,8 @@ class CausesTest(unittest.TestCase):
             self.host.start_vm(name)
         checker = self.checker()
         self.assertIn("vxs stop", checker.check_vm("web"))
+        dependent, = checker.objects("why", "dom1", *at)[0]["dependents"]
+        self.assertEqual(checker.objects("why", "dom{domid}@{seq}".format(**dependent))[0]["vm"], "web")
         self.assertIn("leak7", checker.check_vm("leaky", *at))
         self.assertIn("this domain has ended since", checker.text("why", "leaky", *at))
         self.assertIn("data/old", checker.check(checker.text("read", "leaky:data/old", *at),
