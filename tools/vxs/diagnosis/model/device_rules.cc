@@ -52,6 +52,19 @@ std::string with_error_name(const std::string& report) {
   return found == kNames.end() ? report : fmt::format("{} ({})", report, found->second);
 }
 
+/// Whether the process that serves the device also started its removal. A log names only the
+/// connection, and a boundary hides who served the device.
+bool is_detached_by_backend(const DeviceRecord& device) {
+  const Stamp& request = *device.detach_requested_at;
+  if (request.is_inferred || !device.is_served_by_qemu()) return false;
+  if (request.actor.domid == 0 && request.actor.name.find("qemu") != std::string::npos) return true;
+  return request.actor != device.created_at.actor &&
+         std::ranges::any_of(device.steps_before(request.seq), [&](const DeviceStep& step) {
+           return step.component == Component::kBackend && is_active(step.state.backend) &&
+                  !step.stamp.is_inferred && step.stamp.actor == request.actor;
+         });
+}
+
 /// The rules for the steps of a device up to a cutoff.
 class DeviceRules {
  public:
@@ -93,6 +106,18 @@ class DeviceRules {
 
   /// Finds the error of a script that ran after the device had been removed.
   [[nodiscard]] DeviceAssessment assess_late_script() const { return with(removal_script_error()); }
+
+  /// Reports that the backend removed the device at the cutoff, although it was still online.
+  [[nodiscard]] DeviceAssessment assess_removal_by_backend() const {
+    DeviceAssessment result = with(error_finding(
+        state_.was_connected ? Cause::kDisconnected : Cause::kBackendError, cutoff_.at,
+        fmt::format("{} removed {} without a request, so QEMU probably exited{}", backend_name(),
+                    name_, state_.was_connected ? "" : " or could not set it up"),
+        silent_backend_hint()));
+    if (wait_ && is_emulated() && is_unused()) result.finding->headline = "lost " + name_;
+    result.finding->evidence.assign(device_.steps.begin(), device_.steps.end());
+    return result;
+  }
 
  private:
   using Rule = std::optional<Finding> (DeviceRules::*)() const;
@@ -193,6 +218,11 @@ class DeviceRules {
     if (device_.backend_class == "vbd3")
       return "the messages of tapback and tapdisk in the system log" + in_backend_domain();
     return "the kernel log (dmesg) of " + vm_.label_of(device_.backend_domid);
+  }
+  /// A QEMU that was killed logs nothing.
+  [[nodiscard]] std::string silent_backend_hint() const {
+    const bool may_run = device_.is_served_by_qemu() && !vm_.ended_at;
+    return (may_run ? "Check that QEMU is running, and read " : "Read ") + backend_log();
   }
   /// Only for a script that reported an error. Otherwise, its caller has the reason.
   [[nodiscard]] std::string script_log() const {
@@ -658,7 +688,7 @@ class DeviceRules {
                    {Cause::kBackendTimeout, kReactionTime,
                     fmt::format("{} did not {}; the frontend of {} has been waiting for {}",
                                 backend_name(), wait_->action, name_, format_elapsed(waited_us())),
-                    "Read " + backend_log()});
+                    silent_backend_hint()});
     }
     // libxl starts QEMU after it has added the disks. The rules for the VM judge that stage.
     const bool awaits_qemu = device_.is_served_by_qemu() && device_.backend_domid == 0 &&
@@ -923,7 +953,7 @@ class DeviceRules {
                  {Cause::kUnplugTimeout, close_timeout(),
                   fmt::format("{} did not close {}{}", backend_name(), name_,
                               error == nullptr ? "" : ": " + with_error_name(error->text)),
-                  "Read " + backend_log()});
+                  silent_backend_hint()});
   }
 
   /// The script runs in this state, and does not report success.
@@ -980,10 +1010,19 @@ DeviceAssessment assess_unplugged_device(const Lifecycle& vm, const DeviceRecord
   const Stamp& request = *device.detach_requested_at;
   DeviceAssessment result = DeviceRules(vm, device, vm.cutoff).assess_detach();
   if (device.steps_before(request.seq).empty()) return result;
+  const bool is_unrequested = is_detached_by_backend(device) && !device.is_offline;
+  // The toolstack terminates QEMU before it removes the devices.
+  const bool starts_teardown = vm.cutoff.kind != Cutoff::Kind::kOpen && !vm.has_crashed() &&
+                               vm.cutoff.at.time_us - request.time_us < kReactionTime;
+  if (is_unrequested && starts_teardown) {
+    result = DeviceRules(vm, device, {vm.cutoff.kind, request}).assess_connection();
+    result.connection_finding = result.finding;
+    return result;
+  }
   // A toolstack may undo a hot-plug that failed, and QEMU removes a disk that it cannot open.
   const bool is_undone =
       !request.is_inferred && !device.connected_at &&
-      (request.actor == device.created_at.actor || request.actor.name.starts_with("qemu"));
+      (request.actor == device.created_at.actor || is_detached_by_backend(device));
   const Cutoff cutoff{is_undone ? Cutoff::Kind::kAborted : Cutoff::Kind::kRemoved, request};
   DeviceAssessment before = DeviceRules(vm, device, cutoff).assess_connection();
   result.connection_finding = before.finding;
@@ -992,7 +1031,12 @@ DeviceAssessment assess_unplugged_device(const Lifecycle& vm, const DeviceRecord
     result.outcome = before.outcome;
     result.finding = std::move(before.finding);
   }
-  return result;
+  const bool is_explained = is_undone && result.outcome == Outcome::kFailed;
+  if (!is_unrequested || is_explained || (device.is_cdrom && vm.is_hvm && !device.connected_at))
+    return result;
+  DeviceAssessment loss = DeviceRules(vm, device, cutoff).assess_removal_by_backend();
+  result.connection_finding = loss.connection_finding = loss.finding;
+  return is_undone && device.is_hotplugged && !is_recent ? result : loss;
 }
 
 }  // namespace
