@@ -223,7 +223,8 @@ TEST_F(VxsVmTest, WhyFindsVmCreatedInSquashedCommit) {
   EXPECT_THAT(vxs({"why", "proxy1"}).out, HasSubstr("proxy1 (dom3)")) << vxs({"why", "proxy1"}).err;
 }
 
-TEST_F(VxsVmTest, WhyAcceptsUnconnectedOptionalDevice) {
+TEST_F(VxsVmTest, WhyAcceptsUnconnectedImplicitDevice) {
+  scenario.write("/libxl/2/type", "hvm");
   scenario.write("/local/domain/2/device/vkbd/0/state", "1");
   flush();
   const test::VxsResult run = vxs({"why", "web1", "vkbd"});

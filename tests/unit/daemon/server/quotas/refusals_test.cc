@@ -51,11 +51,11 @@ TEST_F(Refusals, DenialIsRecordedAtOnceOrCountedAsOmitted) {
 
 TEST_F(Refusals, OnlyRoutineErrorsAreNotRecorded) {
   EXPECT_EQ(read(guest, "missing"), "ENOENT");
-  EXPECT_EQ(read(guest, "in valid"), "EINVAL");
+  EXPECT_EQ(read(guest, "key secret"), "EINVAL");  // The record ends at the space.
   EXPECT_EQ(read(dom0, "/missing"), "ENOENT");
   EXPECT_EQ(call(dom0, wire::kWrite, "/path-and-value"), "EINVAL");
   EXPECT_EQ(write(dom0, "/a.b", "value", start(dom0)), "EINVAL");
-  EXPECT_THAT(take_refusals(), ElementsAre("5 READ /local/domain/5/in valid EINVAL 1",
+  EXPECT_THAT(take_refusals(), ElementsAre("5 READ /local/domain/5/key  EINVAL 1",
                                            "0 WRITE  EINVAL 1", "0 WRITE /a.b EINVAL 1"));
   EXPECT_EQ(server.counters().errors, 5U);
   EXPECT_EQ(server.counters().refusals, 0U);
