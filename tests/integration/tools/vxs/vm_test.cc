@@ -228,7 +228,7 @@ TEST_F(VxsVmTest, WhyAcceptsUnconnectedImplicitDevice) {
   scenario.write("/local/domain/2/device/vkbd/0/state", "1");
   flush();
   const test::VxsResult run = vxs({"why", "web1", "vkbd"});
-  EXPECT_THAT(run.out, HasSubstr("the guest can run without it")) << run.err;
+  EXPECT_THAT(run.out, HasSubstr("guest can run without one")) << run.err;
   EXPECT_EQ(run.exit_code, 0);
 }
 
