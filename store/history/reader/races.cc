@@ -144,6 +144,10 @@ bool is_protocol_reply(const HistoryCommit& entry, const Race& race) {
                                (value == "2" || value == "3" || value == "4");
     return !loses_closing && (!is_script(entry) || !is_script(race.other));
   }
+  // QEMU's backends write back the toolstack's value.
+  if (place.is_in_device_end() && place.key == "online" &&
+      value == last_change_of(race.other, race.path)->new_value())
+    return true;
   const bool is_reply =
       RacingClient::of(entry).is_ring || (RacingClient::of(race.other).is_ring && value == R"("")");
   const bool is_initial = last_change_of(race.other, race.path)->op() == Op::kCreate;
