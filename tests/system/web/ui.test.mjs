@@ -46,8 +46,12 @@ async function waitForText(selector, text) {
 /// Returns the fields of the page's URL.
 const urlFields = () =>
   Object.fromEntries(new URLSearchParams(new URL(page.url()).hash.split('?')[1]));
-/// Runs vxs on the history that the page shows, and returns its objects.
-const query = (...args) => vxs(['--repository', process.env.VXS_WEB_REPOSITORY, ...args]);
+/// Runs vxs on the history that the page shows, and returns its objects. The scenario's clock is
+/// ahead, so vxs reports a time as ambiguous while the real clock passes it.
+const query = async (...args) =>
+  (await vxs(['--repository', process.env.VXS_WEB_REPOSITORY, ...args])).filter(
+    (row) => row.schema !== 'ambiguous_time/v1',
+  );
 /// Returns the newest change that matches the options of `vxs log`.
 const newestChange = async (...args) => (await query('log', '-n1', ...args))[0];
 /// Drags the mouse across an element, between two fractions of its width.
