@@ -22,10 +22,11 @@ TRACELESS = {
     "shutdown-ignored.failed": "healthy",
     "suspend-unanswered.failed": "healthy",
     "backend-node-quota.driver-domain": "healthy",
-    # The failed detach removed the device all the same.
+    # The failure removed the device.
     "vif-removal-fails.failed": "healthy",
     "block-removal-fails.failed": "healthy",
     "removal-hangs.failed": "healthy",
+    "qemu-terminated.failed": "healthy",
 }
 
 
