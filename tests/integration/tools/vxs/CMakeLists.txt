@@ -50,7 +50,7 @@ vxs_add_test(promtool_checks
   LABELS sanitize_long)
 
 vxs_add_test(missing_history
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/missing_history_test.py
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/loss_causes_test.py
   RUNS simulated_host)
 
 vxs_add_test(json_schema
