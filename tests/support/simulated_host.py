@@ -213,7 +213,7 @@ class SimulatedHost(contextlib.AbstractContextManager):
         self.create((home, 0, domid, {"name": name, "domid": domid}), (f"{home}/data", domid, 0, {}))
         self.client.call(Type.INTRODUCE, domid, STORE_GFN, guest.port)
         self.create((front, domid, 0, {"backend": back, "backend-id": 0, "state": 1}),
-                     (back, 0, domid, {"frontend": front, "frontend-id": domid, "online": 1, "state": 1}))
+                    (back, 0, domid, {"frontend": front, "frontend-id": domid, "online": 1, "state": 1}))
         if connects:
             self.write(f"{back}/state", 2)
             self.write(f"{back}/hotplug-status", "connected")

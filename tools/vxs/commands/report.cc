@@ -129,7 +129,7 @@ class ReportWriter {
   Result<void> run() {
     VXS_TRY(check_replaceable(options_.output));
     const bool describes_host = context_.common.repository.empty();
-    if (const auto read = read_history(); !read) {
+    if (auto read = read_history(); !read) {
       // A fault of the history is itself worth reporting.
       const Error::Kind kind = read.error().kind;
       const bool is_fault =
