@@ -2,7 +2,6 @@ vxs_library(vxs_replication
   SOURCES
     etcd/discovery.cc
     pool/members.cc
-    mirror/byte_budget.cc
     mirror/journal_chunks.cc
     mirror/journal_mirror.cc
     mirror/journal_restorer.cc
@@ -71,7 +70,6 @@ vxs_executable(vxenstored-replicate
     app/pool_status.cc
     app/pool_locks.cc
     app/pool_monitor.cc
-    app/pool_open.cc
     app/pool_vms.cc
     app/forwarder.cc
     app/ha_directories.cc

@@ -64,7 +64,7 @@ std::uint64_t CheckpointScheduler::trigger_bytes() const {
                                    kTriggerBytes);
 }
 
-bool CheckpointScheduler::is_expensive() const noexcept { return deps_.config.replicate_journal; }
+bool CheckpointScheduler::is_expensive() const noexcept { return deps_.config.ha_store; }
 
 void CheckpointScheduler::schedule_idle_check() {
   const store::Journal& journal = deps_.journal;

@@ -7,7 +7,7 @@
 namespace vxs::client {
 
 [[nodiscard]] constexpr bool is_pool_query(std::string_view name) noexcept {
-  return name == "status" || name == "vms" || name == "watch" || name == "open" || name == "locks";
+  return name == "status" || name == "vms" || name == "watch" || name == "locks";
 }
 
 }  // namespace vxs::client

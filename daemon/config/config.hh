@@ -118,9 +118,16 @@ struct Config {
   /// Maximum total size of the journal segments. resolve() defaults it to a tenth of the host's
   /// memory, clamped to between 64 MiB and 256 MiB, and reduces that on a small file system.
   std::uint64_t journal_max_bytes = 256U << 20;
-  /// The journal is replicated to other hosts (`journal` in [replication]), which calls for small
-  /// segments. Always true in an HA store.
-  bool replicate_journal = false;
+  /// Let the other members of the pool fetch this host's history. Like the next two settings, it is
+  /// in [replication], and only vxenstored-replicate and vxs use it.
+  bool share_history = true;
+  /// The directory for the copies of other hosts' histories.
+  std::string copies_dir = "/var/lib/vxenstored-copies";
+  /// Maximum total size of those copies, with the same meaning as `history_max_size`.
+  KeepFree copies_max_size{.percent = 20, .mib = 32768};
+  /// Describes the first unknown key in [replication] or [ha-store], which stops
+  /// vxenstored-replicate but not the daemon. Empty if there is none.
+  std::string pool_error;
   /// -m: the domain in which the daemon runs.
   DomId store_domid = 0;
   /// -p: the privileged control domain.

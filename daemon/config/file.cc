@@ -127,13 +127,17 @@ class ConfigReader {
   }
 
   void report_unknown_key(const toml::node& node) {
+    fail(node.source(), describe_unknown_key(node));
+  }
+
+  [[nodiscard]] std::string describe_unknown_key(const toml::node& node) const {
     std::string text = "unknown key '" + prefix_ + protocol::escaped(key_) + "'";
     if (const std::string other = key_.empty() ? "" : find_in_other_table(node); !other.empty()) {
       text += "; did you mean '" + other + (other == key_ ? "', before the first table?" : "'?");
     } else if (const auto match = closest_match(key_, candidates_); !match.empty()) {
       text += "; did you mean '" + prefix_ + std::string(match) + "'?";
     }
-    fail(node.source(), text);
+    return text;
   }
 
   void report_invalid_value(const toml::node& node, std::string_view expected) {
@@ -203,13 +207,38 @@ class ConfigReader {
     if (key_is("quota-soft")) return read_table(node, &ConfigReader::soft_quota_key);
     if (key_is("timeout")) return read_table(node, &ConfigReader::timeout_key);
     if (key_is("replication")) return read_table(node, &ConfigReader::replication_key);
-    if (key_is("ha-store")) return;  // validated by vxenstored-replicate
+    if (key_is("ha-store")) return read_table(node, &ConfigReader::ha_store_key);
     report_unknown_key(node);
   }
 
-  /// vxenstored-replicate validates the other keys of this table.
   void replication_key(const toml::node& node) {
-    if (key_is("journal")) read_bool(node, config_.replicate_journal);
+    if (key_is("share-history")) return read_bool(node, config_.share_history);
+    if (key_is("copies-dir")) return read_path(node, config_.copies_dir);
+    if (key_is("copies-max-size")) {
+      return read_parsed(node, parse_space_limit, kSpaceLimitSyntax, config_.copies_max_size);
+    }
+    check_pool_key(node, {"etcd", "ca", "cert", "key", "insecure", "name", "lock-dir", "vms",
+                          "interval", "allow-duplicates", "fence", "fence-timeout"});
+  }
+
+  void ha_store_key(const toml::node& node) {
+    check_pool_key(node,
+                   {"name", "store", "request-timeout", "run-dir", "state-dir", "listen", "ttl"});
+  }
+
+  /// Warns unless the current key is one of `options`, whose values vxenstored-replicate validates.
+  void check_pool_key(const toml::node& node, std::initializer_list<std::string_view> options) {
+    if (std::ranges::any_of(options, [this](std::string_view name) { return key_is(name); }))
+      return;
+    const std::string key = prefix_ + std::string(key_);
+    const std::string location = location_of(path_, node.source());
+    if (const std::string_view advice = removed_key_advice(key); !advice.empty()) {
+      config_.warnings.push_back(
+          fmt::format("{}: '{}' has been removed and is ignored; {}", location, key, advice));
+      return;
+    }
+    config_.warnings.push_back(location + ": " + describe_unknown_key(node));
+    if (config_.pool_error.empty()) config_.pool_error = config_.warnings.back();
   }
 
   void trace_key(const toml::node& node) {
@@ -430,6 +459,19 @@ ConfigFiles split_settings(const ConfigFile& file) {
     }
   }
   return settings;
+}
+
+std::string_view removed_key_advice(std::string_view key) noexcept {
+  if (key == "replication.journal")
+    return "the pool now copies the history instead (see 'vxs pool copies')";
+  if (key == "replication.budget") return "a host no longer stores its journal in etcd";
+  if (key == "replication.vm-keys") return "use 'vxs --host NAME' to read a VM's nodes";
+  return {};
+}
+
+bool is_copies_key(std::string_view key) noexcept {
+  return key == "replication.share-history" || key == "replication.copies-dir" ||
+         key == "replication.copies-max-size";
 }
 
 Result<Config> parse_files(const ConfigFiles& files, Config defaults) {

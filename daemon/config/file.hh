@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "daemon/config/config.hh"
@@ -14,6 +15,14 @@ namespace vxs::config {
 /// except that the arrays history.redact and trace.control accumulate. Fails on an unknown key, a
 /// wrong type or an invalid value.
 [[nodiscard]] Result<Config> parse_files(const ConfigFiles& files, Config defaults);
+
+/// Returns what to do instead of using a key that has been removed, such as "replication.journal",
+/// or "" for any other key.
+[[nodiscard]] std::string_view removed_key_advice(std::string_view key) noexcept;
+
+/// Returns whether a key in [replication], such as "replication.copies-dir", is part of Config. The
+/// others are options of vxenstored-replicate.
+[[nodiscard]] bool is_copies_key(std::string_view key) noexcept;
 
 /// One `key = value` of a configuration file.
 struct Assignment {

@@ -36,8 +36,8 @@ store::JournalOptions journal_options(const config::Config& config, bool has_xen
   // A segment counts at its full size as soon as it is created. Scale segments down with the size
   // limit, or the first segment alone would make the journal appear full.
   options.segment_bytes = std::min(options.segment_bytes, config.journal_max_bytes / 16);
-  // The replicator stores whole segments in etcd for each host, so keep them small.
-  if (config.replicate_journal)
+  // The replicator stores whole segments in etcd, so keep them small.
+  if (config.ha_store)
     options.segment_bytes = std::min(options.segment_bytes, kReplicatedSegmentBytes);
   options.boot_id = boot_id();
   options.restore_on_reboot = config.restore_on_reboot(has_xen);

@@ -201,7 +201,6 @@ std::vector<Setting> settings() {
       reloadable("on-reboot", &Config::on_reboot),
       needs_restart("confinement", &Config::confinement),
       needs_reboot("xen", &Config::xen),
-      needs_restart("replication.journal", &Config::replicate_journal),
       reloadable_with_setter(
           "keep-orphans", &Config::keep_orphans,
           [](Targets targets, bool value) { targets.server.lifecycle().set_keep_orphans(value); }),

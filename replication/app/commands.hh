@@ -20,7 +20,6 @@ int run(Context& context, const ServeOptions& options);
 int run(Context& context, const StatusOptions& options);
 int run(Context& context, const VmsOptions& options);
 int run(Context& context, const WatchOptions& options);
-int run(Context& context, const OpenOptions& options);
 int run(Context& context, const BootstrapOptions& options);
 int run(Context& context, const TransferOptions& options);
 int run(Context& context, const RecoverOptions& options);

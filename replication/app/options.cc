@@ -11,12 +11,9 @@
 #include "daemon/config/file.hh"
 #include "daemon/config/options.hh"
 #include "daemon/config/salvage.hh"
-#include "protocol/path.hh"
 #include "replication/app/setup_command.hh"
-#include "replication/mirror/byte_budget.hh"
 #include "replication/pool/members.hh"
 #include "replication/vms/vm_entry.hh"
-#include "store/base/byte_size.hh"
 #include "store/base/cli11/cli11.hh"
 #include "store/base/duration.hh"
 #include "store/base/error_text.hh"
@@ -30,30 +27,10 @@ namespace {
 
 using namespace std::chrono_literals;
 
-/// The maximum number of --vm-keys. Each key adds one watch per domain, so the limit bounds the
-/// number of watches.
-constexpr int kMaxVmKeys = 16;
-
 std::string check_name(const std::string& name) {
   if (is_valid_name(name)) return {};
   return "invalid name '" + name +
          "': expected 1 to 64 letters, digits, '-', '_' or '.', not starting with '-' or '.'";
-}
-
-/// Validates a node path relative to the domain path.
-std::string check_vm_key(const std::string& key) {
-  std::string scratch;
-  const bool is_valid = !key.starts_with('/') &&
-                        protocol::canonicalize_path(key, {.guest_limit = 256}, scratch).has_value();
-  return is_valid ? std::string()
-                  : "invalid node '" + key +
-                        "': expected a path relative to the domain path, such as control/shutdown";
-}
-
-std::string check_budget(const std::string& text) {
-  if (parse_size(text).value_or(0) >= MirrorBudget::kMinLimit) return {};
-  return fmt::format("invalid size '{}': expected {} or more", text,
-                     format_size(MirrorBudget::kMinLimit));
 }
 
 /// Returns a validator that accepts decimal integers from `min` to `max`.
@@ -80,7 +57,6 @@ struct ParsedArgs {
   std::string lock_dir;
   ReleaseOptions release;
   VmsOptions vms;
-  OpenOptions open;
   BootstrapOptions bootstrap;
   TransferOptions transfer;
   RecoverOptions recover;
@@ -127,46 +103,48 @@ void add_common(CLI::App& app, ParsedArgs& parsed) {
       ->type_name("DIR");
 }
 
+void warn_removed(std::string_view subject, std::string_view advice) {
+  fmt::print(stderr, "vxenstored-replicate: warning: {} has been removed and is ignored; {}\n",
+             subject, advice);
+}
+
+/// Accepts the options of version 0.3.0, which an edited systemd unit may still pass.
+void add_removed_options(CLI::App& mirror) {
+  const auto add = [&mirror](const std::string& name, std::string_view key, int min, int max) {
+    const auto warn = [name, key](const CLI::results_t& /*values*/) {
+      warn_removed(name, config::removed_key_advice(key));
+      return true;
+    };
+    mirror.add_option(name, CLI::callback_t(warn), "")
+        ->expected(min, max)
+        ->allow_extra_args(max > 1)
+        ->take_all()
+        ->group("")
+        ->configurable(false);
+  };
+  add("--journal", "replication.journal", 0, 0);
+  add("--journal-dir", "replication.journal", 1, 1);
+  add("--budget", "replication.budget", 1, 1);
+  add("--vm-keys", "replication.vm-keys", 1, 16);
+}
+
 void add_mirror(CLI::App& app, ParsedArgs& parsed) {
   CLI::App* mirror =
-      cli11::add_subcommand(app, "mirror", "Publish this host's heartbeat, VMs, locks and journal");
+      cli11::add_subcommand(app, "mirror", "Publish this host's heartbeat, VMs and locks");
   mirror->footer(
       "Runs until it receives a signal.\n\n"
       "Examples:\n"
-      "  vxenstored-replicate mirror            Mirror only the VM list\n"
-      "  vxenstored-replicate mirror --journal  Mirror the whole store as well\n");
+      "  vxenstored-replicate mirror --interval 2s\n");
   mirror->add_flag("--vms,!--no-vms", parsed.mirror.vms,
                    "Mirror the list of running VMs (default: on)");
-  mirror
-      ->add_option("--vm-keys", parsed.mirror.vm_keys,
-                   "Include these nodes of each VM in the list (up to 16,\n"
-                   "relative to /local/domain/N)")
-      ->type_name("NODE...")
-      ->expected(1, kMaxVmKeys)
-      ->check(check_vm_key);
-  mirror->add_flag("--journal", parsed.mirror.journal,
-                   "Mirror the journal, which contains every value,\nincluding passwords");
-  mirror
-      ->add_option("--journal-dir", parsed.mirror.journal_dir,
-                   "Read the journal from DIR (default: the daemon's)")
-      ->type_name("DIR")
-      ->configurable(false);
   add_duration(*mirror, "--interval", parsed.mirror.interval, {100ms, 5s},
-               "Upload changes at this interval (default: 1s)");
-  mirror
-      ->add_option_function<std::string>(
-          "--budget",
-          [&parsed](const std::string& text) {
-            parsed.mirror.budget = parse_size(text).value_or(0);
-          },
-          "Limit this host's share of etcd's database\n(default: 64MiB)")
-      ->type_name("SIZE")
-      ->check(check_budget);
+               "Send a heartbeat at this interval (default: 1s)");
   mirror
       ->add_option(
           "--allow-duplicates", parsed.mirror.allow_duplicates,
           "Let the VMs with these names share a name or a\nwritable disk with VMs on other hosts")
       ->type_name("GLOB...");
+  add_removed_options(*mirror);
 }
 
 void add_serve(CLI::App& app, ParsedArgs& parsed) {
@@ -251,18 +229,6 @@ void add_vm_commands(CLI::App& pool, ParsedArgs& parsed) {
                 "List the VMs that ran before the last reboot");
   cli11::add_subcommand(pool, "watch", "Print all VMs, then each change, as JSON lines")
       ->footer("Examples:\n  vxs pool watch | jq .vm\n");
-  CLI::App* open =
-      cli11::add_subcommand(pool, "open", "Run a command on a temporary copy of a store");
-  open->footer(
-      "Starts a temporary vxenstored on the copy. Writes affect only the copy.\n\n"
-      "Examples:\n"
-      "  vxs pool open host-a                    Start a shell\n"
-      "  vxs pool open host-a -- vxs log -n 20   Show the last 20 changes\n"
-      "  vxs pool open host-a -- xenstore-ls -f  List all nodes\n");
-  open->add_option("STORE", parsed.open.store, "Open the store of this host, or this HA store")
-      ->required()
-      ->check(check_name);
-  open->add_option("COMMAND", parsed.open.command, "Run this command (default: a shell)");
 }
 
 void add_bootstrap(CLI::App& pool, ParsedArgs& parsed) {
@@ -317,9 +283,8 @@ void add_pool(CLI::App& app, ParsedArgs& parsed) {
   pool.footer(
       "The default command is status.\n\n"
       "Examples:\n"
-      "  vxs pool                         Show the hosts and any problems\n"
-      "  vxs pool vms 'web*'              Find the hosts that run these VMs\n"
-      "  vxs pool open host-a -- vxs log  Show the last changes on host-a\n");
+      "  vxs pool             Show the hosts and any problems\n"
+      "  vxs pool vms 'web*'  Find the hosts that run these VMs\n");
   pool.add_flag("--json", parsed.json, "Print one JSON object per line");
   cli11::add_subcommand(pool, "status", "Show the hosts, the HA store and any problems")
       ->footer("Examples:\n  vxs pool status --json\n");
@@ -414,6 +379,13 @@ CLI::App* command_for_key(CLI::App& app, std::string_view key) {
 /// line has set that option. Ignores the daemon's keys.
 Result<void> apply_assignment(const config::Assignment& assignment, CLI::App& app) {
   std::string_view key = assignment.key;
+  if (config::is_copies_key(key)) return {};
+  if (const std::string_view advice = config::removed_key_advice(key); !advice.empty()) {
+    // The hotplug script reports the output of `lock` as the reason for a refusal.
+    if (!app.got_subcommand("lock"))
+      warn_removed(fmt::format("{}: '{}'", assignment.location, key), advice);
+    return {};
+  }
   CLI::App* command = nullptr;
   if (consume_prefix(key, "ha-store.")) {
     command = app.get_subcommand("serve");
@@ -441,7 +413,6 @@ Result<void> apply_assignment(const config::Assignment& assignment, CLI::App& ap
   return {};
 }
 
-/// Reads and applies the configuration files. REQUIRES: `app` has parsed the command line.
 /// Whether the command only reads the pool, so that an invalid setting need not prevent it.
 bool is_pool_query(const CLI::App& app) {
   const CLI::App& command = *app.get_subcommands().front();
@@ -450,6 +421,7 @@ bool is_pool_query(const CLI::App& app) {
   return selected.empty() || client::is_pool_query(selected.front()->get_name());
 }
 
+/// Reads and applies the configuration files. REQUIRES: `app` has parsed the command line.
 Result<void> apply_config_files(CLI::App& app, Options& options) {
   const auto tolerate = [&](const Error& error) -> Result<void> {
     if (!is_pool_query(app)) return tl::unexpected(error);
@@ -492,7 +464,6 @@ Result<Command> select_pool_command(const CLI::App& pool, ParsedArgs& parsed) {
   if (name == "status") return StatusOptions{.json = parsed.json};
   if (name == "vms") return parsed.vms;
   if (name == "watch") return WatchOptions{};
-  if (name == "open") return parsed.open;
   if (name == "locks") return LocksOptions{.json = parsed.json};
   if (name == "release") return parsed.release;
   if (name == "transfer") return parsed.transfer;
@@ -571,7 +542,7 @@ Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv)
   CLI::App& app = *parser;
   app.footer(
       "Examples:\n"
-      "  vxenstored-replicate mirror --journal  Mirror this host's store to etcd\n"
+      "  vxenstored-replicate mirror            Publish this host's VMs and locks\n"
       "  vxenstored-replicate serve             Join the HA store\n"
       "  vxenstored-replicate help serve        Print the options of a command\n");
   app.set_version_flag("--version", "vxenstored-replicate " + std::string(vxs::version()))

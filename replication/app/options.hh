@@ -16,14 +16,10 @@
 
 namespace vxs::replication {
 
-/// `mirror`: mirrors this host's own store to etcd.
+/// `mirror`: publishes this host's heartbeat, VMs and locks.
 struct MirrorOptions {
   bool vms = true;  ///< mirror the VM list
-  std::vector<std::string> vm_keys{"name", "control/shutdown", "attr/vif/0/ipv4/0"};
-  bool journal = false;
-  std::string journal_dir;  ///< empty to use the daemon's journal directory
   std::chrono::milliseconds interval{1000};
-  std::uint64_t budget = 64 << 20;  ///< limit on this host's share of etcd's database, in bytes
   /// Globs for the names of VMs that may share a name or a writable disk with a VM on another host.
   std::vector<std::string> allow_duplicates;
 };
@@ -50,11 +46,6 @@ struct VmsOptions {
 };
 /// `pool watch`: prints the VMs, then each change.
 struct WatchOptions {};
-/// `pool open`: starts a temporary daemon on a copy of a store.
-struct OpenOptions {
-  std::string store;
-  std::vector<std::string> command;  ///< empty to start a shell
-};
 /// `pool bootstrap`: creates an HA store in etcd from a journal.
 struct BootstrapOptions {
   std::string store;
@@ -115,7 +106,7 @@ struct Options {
   std::string config = vxs::config::kDefaultConfigFile;
   vxs::config::ConfigFiles files;  ///< that file and its drop-ins
   HostLockOptions locks;
-  std::variant<MirrorOptions, ServeOptions, StatusOptions, VmsOptions, WatchOptions, OpenOptions,
+  std::variant<MirrorOptions, ServeOptions, StatusOptions, VmsOptions, WatchOptions,
                BootstrapOptions, TransferOptions, RecoverOptions, LocksOptions, ReleaseOptions,
                LockOptions>
       command;

@@ -62,7 +62,7 @@ void print_row(const PoolStore& store) {
   if (!xenstore_down_since.empty())
     fmt::print("  Xenstore unreachable since {}",
                protocol::escaped(xenstore_down_since.substr(0, 64)));
-  fmt::print("{}\n", leader.is_throttled ? "  throttled by its budget" : "");
+  fmt::print("\n");
 }
 
 void print_status(const std::vector<PoolStore>& stores, const client::PoolStatus& status) {

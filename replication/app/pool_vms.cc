@@ -54,7 +54,7 @@ OtherHosts find_other_hosts(const std::vector<DuplicateVm>& duplicates) {
 /// Returns the fields of a "pool_vm" object.
 Json vm_json(const VmEntry& vm, const PoolStore& host, const OtherHosts& other_hosts) {
   const auto others = other_hosts.find(&vm);
-  return {{"vm", or_null(vm.name())},
+  return {{"vm", or_null(vm.name)},
           {"host", host.name},
           {"host_reachable", host.is_reachable()},
           {"uuid", vm.uuid},
@@ -62,7 +62,6 @@ Json vm_json(const VmEntry& vm, const PoolStore& host, const OtherHosts& other_h
           {"start_time", parse_timestamp(vm.since) ? Json(vm.since) : Json()},
           {"duplicate_hosts", others == other_hosts.end() ? Json::array() : Json(others->second)},
           {"disks", vm.disks},
-          {"values", vm.nodes},
           {"removed", false}};
 }
 
@@ -94,10 +93,10 @@ void print_error(const std::string& text) {
 
 std::string describe_duplicate(const DuplicateVm& duplicate) {
   const VmEntry& first = *duplicate.instances.front().vm;
-  const bool use_uuid = duplicate.has_same_uuid || first.name().empty();
+  const bool use_uuid = duplicate.has_same_uuid || first.name.empty();
   return fmt::format(
       "duplicate VM {}: {}. This can corrupt its disks: stop all but one immediately",
-      use_uuid ? first.uuid : protocol::escaped(first.name()), describe_instances(duplicate));
+      use_uuid ? first.uuid : protocol::escaped(first.name), describe_instances(duplicate));
 }
 
 /// Prints the selected VMs and returns the exit status. A duplicate VM among them is an error.
@@ -123,7 +122,7 @@ int print_vms(const Hosts& hosts, const VmsOptions& options) {
       if (options.json) {
         print_json(vm_json(vm, host, other_hosts));
       } else {
-        print_row(protocol::escaped(vm.name()), vm.uuid, host.name, vm.domid,
+        print_row(protocol::escaped(vm.name), vm.uuid, host.name, vm.domid,
                   protocol::escaped(vm.since), note);
       }
     }

@@ -136,7 +136,6 @@ client::ReplicatorStatus StatusFile::collect(const Replicator& replicator,
     status.txn_latency_mean_ms = milliseconds(total_latency_) / static_cast<double>(transactions_);
     status.txn_latency_max_ms = milliseconds(max_latency_);
   }
-  if (replicator.is_active() && replicator.key().is_throttled) status.throttled = true;
   status.failovers = failovers_;
   std::string& errors = status.errors.emplace();
   for (const auto& [kind, count] : errors_) {

@@ -30,7 +30,6 @@ Json store_json(const PoolStore& store) {
           {"term", store.leader ? Json(leader.term) : Json()},
           {"xenstore_version", or_null(store.xenstore.version)},
           {"xenstore_unreachable_since", time(store.xenstore.unreachable_since)},
-          {"throttled", leader.is_throttled},
           {"error", or_null(store.error)}};
 }
 

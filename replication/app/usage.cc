@@ -43,7 +43,7 @@ std::string usage_line(const CLI::App& command) {
     if (option->get_required()) {
       text += " " + name;
     } else {
-      text += option->get_expected_max() > 1 ? " [-- " + name + "...]" : " [" + name + "]";
+      text += " [" + name + (option->get_expected_max() > 1 ? "...]" : "]");
     }
   }
   if (!defined_subcommands(command).empty()) {
@@ -69,6 +69,7 @@ std::string option_rows(const CLI::App& command, bool positional) {
   std::string text;
   for (const CLI::Option* option : command.get_options()) {
     if (option->get_positional() != positional || option == command.get_help_ptr()) continue;
+    if (option->get_group().empty()) continue;  // hidden
     std::string name = positional ? option->get_name()
                                   : fmt::format("--{}", fmt::join(option->get_lnames(), ", --"));
     if (!positional && option->get_expected_max() > 0) name += " " + option->get_type_name();
@@ -135,6 +136,11 @@ EarlyExit make_early_exit(const CLI::App& app, const CLI::ParseError& error) {
   const std::string unparsed = first_unparsed(app);
   if (error.get_name() == "CallForVersion" || (unparsed == "version" && &command == &app)) {
     return {0, fmt::format("vxenstored-replicate {}\n", vxs::version())};
+  }
+  if (unparsed == "open" && app.got_subcommand("pool")) {
+    return {2,
+            "vxs pool: 'open' has been removed; run 'vxs --host NAME COMMAND' to read the history "
+            "of another host\n"};
   }
   if (error.get_name() == "CallForHelp" || unparsed == "help") return {0, help_text(app, command)};
   return {2, fmt::format("vxenstored-replicate: {}\n{}Run '{} --help' for more information.\n",

@@ -18,20 +18,13 @@ std::string read_boot_id() {
   return std::string(trim(read_text("/proc/sys/kernel/random/boot_id").value_or("")));
 }
 
-/// Adds the `name` node if it is missing. It is needed to recognise migrating VMs (see
-/// pool_vms.hh).
-std::vector<std::string> with_name(std::vector<std::string> nodes) {
-  if (std::ranges::find(nodes, "name") == nodes.end()) nodes.emplace_back("name");
-  return nodes;
-}
-
 /// Exempts the VMs that match a pattern from the comparison of names and disks.
 void allow_duplicates(const std::vector<std::string>& patterns, Domains& domains) {
   for (auto& [domid, domain] : domains) {
-    const auto name = domain.nodes.find("name");
-    if (name == domain.nodes.end()) continue;
+    const std::string& name = domain.name;
+    if (name.empty()) continue;
     const auto matches = [&name](const std::string& pattern) {
-      return fnmatch(pattern.c_str(), name->second.c_str(), 0) == 0;
+      return fnmatch(pattern.c_str(), name.c_str(), 0) == 0;
     };
     if (std::ranges::none_of(patterns, matches)) continue;
     domain.has_unique_name = false;
@@ -41,12 +34,8 @@ void allow_duplicates(const std::vector<std::string>& patterns, Domains& domains
 
 }  // namespace
 
-VmPublisher::VmPublisher(Etcd& etcd, const std::string& store, const MirrorOptions& options,
-                         ByteBudget& budget)
-    : etcd_(etcd),
-      allowed_duplicates_(options.allow_duplicates),
-      monitor_(with_name(options.vm_keys)),
-      list_(store, read_boot_id(), &budget) {
+VmPublisher::VmPublisher(Etcd& etcd, const std::string& store, const MirrorOptions& options)
+    : etcd_(etcd), allowed_duplicates_(options.allow_duplicates), list_(store, read_boot_id()) {
   list_.update(daemon_status_);
 }
 
@@ -58,9 +47,9 @@ void VmPublisher::step(Mirror& mirror) {
   update_daemon_status();
   if (!mirror.is_active() || mirror.has_queued_changes()) return;
   if (!is_loaded_ && !load_from_etcd()) return;
-  if (pending_domains_)
+  if (pending_domains_ && list_.accepts_domains(now()))
     list_.update(*std::exchange(pending_domains_, std::nullopt), current_timestamp());
-  mirror.queue_changes(list_.next());
+  mirror.queue_changes(list_.next(now()));
 }
 
 bool VmPublisher::load_from_etcd() {

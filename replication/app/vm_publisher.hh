@@ -15,9 +15,8 @@ namespace vxs::replication {
 
 class VmPublisher {
  public:
-  /// Starts monitoring the host's Xenstore. `etcd` and `budget` must outlive this object.
-  VmPublisher(Etcd& etcd, const std::string& store, const MirrorOptions& options,
-              ByteBudget& budget);
+  /// Starts monitoring the host's Xenstore. `etcd` must outlive this object.
+  VmPublisher(Etcd& etcd, const std::string& store, const MirrorOptions& options);
 
   /// Returns a descriptor that becomes readable when step() has work to do.
   [[nodiscard]] int fd() const noexcept { return monitor_.fd(); }

@@ -162,7 +162,7 @@ class LockChecks {
           "Run 'vxs status' on that host.");
     }
     for (const VmEntry& vm : host.vms) {
-      const std::string name = vm.name();
+      const std::string& name = vm.name;
       const std::string label = fmt::format("{} (dom{})", name.empty() ? vm.uuid : name, vm.domid);
       const std::int64_t age = host.read_at - parse_timestamp(vm.since).value_or(0);
       if (name.ends_with("--incoming") && std::abs(age) > kToolstackSeconds) {

@@ -10,9 +10,9 @@ ReadRequest journal_keys_request(std::string_view store) {
   return {.from = prefix, .to = end_of_prefix(prefix), .keys_only = true};
 }
 
-JournalUpload::JournalUpload(Env& env, const ReplicatorOptions& options, MirrorBudget* budget)
-    : files_(std::make_unique<JournalMirror>(env, options.journal_dir,
-                                             journal_prefix(options.store), budget)),
+JournalUpload::JournalUpload(Env& env, const ReplicatorOptions& options)
+    : files_(
+          std::make_unique<JournalMirror>(env, options.journal_dir, journal_prefix(options.store))),
       interval_(options.interval) {}
 
 std::optional<Batch> JournalUpload::next(Time now, bool is_heartbeat_due) {
@@ -24,11 +24,11 @@ std::optional<Batch> JournalUpload::next(Time now, bool is_heartbeat_due) {
     if (error_.empty()) failing_since_ = now;
     error_ = batch.error().text();
     if (!is_heartbeat_due) return std::nullopt;
-    return Batch{.deleted_prefixes = {}, .puts = {}, .is_postponed = true};
+    return Batch{.deleted_prefixes = {}, .puts = {}, .is_unreadable = true};
   }
   error_.clear();
   if (batch->empty() && !is_heartbeat_due) {
-    if (!batch->is_postponed || !caught_up_at_) caught_up_at_ = now;
+    caught_up_at_ = now;
     return std::nullopt;
   }
   in_flight_ = batch->has_all_records ? InFlight::kAllRecords : InFlight::kSomeRecords;

@@ -15,15 +15,15 @@ namespace vxs::replication {
 
 class JournalUpload {
  public:
-  /// `env` and `budget` must outlive this object.
-  JournalUpload(Env& env, const ReplicatorOptions& options, MirrorBudget* budget = nullptr);
+  /// `env` must outlive this object.
+  JournalUpload(Env& env, const ReplicatorOptions& options);
 
   /// Gives access to resume_from(), before the first next().
   [[nodiscard]] JournalMirror& files() noexcept { return *files_; }
   /// Makes the next call of next() scan the directory.
   void wake() noexcept { is_woken_ = true; }
   /// Returns the changes to commit now, if any. With `is_heartbeat_due`, it always returns a batch;
-  /// if the journal cannot be read, that batch is empty and postponed.
+  /// if the journal cannot be read, that batch is empty and has `is_unreadable` set.
   [[nodiscard]] std::optional<Batch> next(Time now, bool is_heartbeat_due);
   /// Returns the action to take if next() has returned nothing.
   [[nodiscard]] Wait wait(Time next_heartbeat) const;

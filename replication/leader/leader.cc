@@ -308,7 +308,7 @@ Action Leader::act(Resigning& resigning, Time now) {
             : fmt::format("handed store '{}' over to {}", options().store, key().successor));
   }
   Batch batch = resigning.upload ? *resigning.upload->next(now, true) : Batch();
-  const bool is_last = !resigning.upload || batch.has_all_records || batch.is_postponed;
+  const bool is_last = !resigning.upload || batch.has_all_records || batch.is_unreadable;
   LeaderKey next = next_key(is_last ? LeaderKey::State::kResigned : key().state, batch.seq);
   if (is_last) next.successor = resigning.successor;
   return send(std::move(next), std::move(batch));

@@ -31,12 +31,6 @@ bool parse_state(std::string_view text, LeaderKey::State& state) {
   return true;
 }
 
-std::string format_budget_fields(const LeaderKey& key) {
-  if (key.journal_bytes == 0 && key.vm_bytes == 0 && !key.is_throttled) return {};
-  return fmt::format(" journal-bytes={} vm-bytes={}{}", key.journal_bytes, key.vm_bytes,
-                     key.is_throttled ? " throttled=1" : "");
-}
-
 /// Escapes and shortens a key or a value for an error message.
 std::string excerpt(std::string_view text) { return protocol::escaped(text.substr(0, 160)); }
 
@@ -49,9 +43,6 @@ bool parse_field(std::string_view name, std::string_view value, LeaderKey& key) 
   if (name == "address") key.address = parse_address(value).value_or("");
   if (name == "successor") key.successor = value;
   if (name == "successor") return is_valid_name(value);
-  if (name == "throttled") key.is_throttled = value == "1";
-  if (name == "journal-bytes") return parse_number(value, key.journal_bytes);
-  if (name == "vm-bytes") return parse_number(value, key.vm_bytes);
   if (name == "term") return parse_number(value, key.term);
   if (name == "heartbeat") return parse_number(value, key.heartbeat);
   if (name == "ttl-ms") return parse_number(value, key.ttl_ms);
@@ -82,7 +73,7 @@ std::string format_leader_key(const LeaderKey& key) {
   if (key.accepts_loss) optional += " accepts-loss=1";
   return fmt::format("{}host={} id={} term={} heartbeat={} seq={} state={}{} time={}",
                      kFormatPrefix, key.host, key.id, key.term, key.heartbeat, key.seq,
-                     state_name(key.state), optional + format_budget_fields(key), key.time);
+                     state_name(key.state), optional, key.time);
 }
 
 std::optional<LeaderKey> parse_leader_key(std::string_view text) {

@@ -16,7 +16,7 @@ namespace vxs::replication {
 
 struct LeaderKey {
   enum class State : std::uint8_t {
-    kMirroring,   ///< a host's own store is being mirrored; there is no failover
+    kMirroring,   ///< a host is publishing its VM list; there is no failover
     kStopped,     ///< the mirror has shut down cleanly
     kRestoring,   ///< HA store: the leader is downloading the journal and not serving yet
     kServing,     ///< HA store: the leader is serving clients
@@ -32,9 +32,6 @@ struct LeaderKey {
   State state = State::kMirroring;
   std::uint64_t ttl_ms = 0;  ///< HA store: minimum time before a failover; 0 if unspecified
   std::string time;          ///< the leader's wall clock, for display: "2026-12-19T23:00:01Z"
-  /// Mirror: ByteBudget::used() of the journal and of the VM list, for the next process.
-  std::uint64_t journal_bytes = 0, vm_bytes = 0;
-  bool is_throttled = false;  ///< mirror: the data in etcd lags because of the byte budget
 
   // The remaining fields are only for an HA store, and are omitted from the value if unset.
   std::string journal_format{};  ///< a host must support this format to become the leader

@@ -1,11 +1,9 @@
-// Publishes a host's heartbeat, its VM list and optionally its journal. There is no failover: the
+// Publishes a host's heartbeat and its VM list. There is no failover: the
 // leader key only keeps out a second replicator with the same name.
 #pragma once
 
-#include <optional>
 #include <variant>
 
-#include "replication/leader/journal_upload.hh"
 #include "replication/leader/key_poller.hh"
 #include "replication/leader/replicator.hh"
 
@@ -13,8 +11,7 @@ namespace vxs::replication {
 
 class Mirror final : public Replicator {
  public:
-  /// `env` and `budget` must outlive this object. The caller advances the budget's time.
-  Mirror(Env& env, ReplicatorOptions replicator, MirrorBudget* budget = nullptr);
+  explicit Mirror(ReplicatorOptions replicator);
 
   /// Queues changes to other keys of this host, such as its VM list, for the next transaction.
   /// REQUIRES: is_active() && !has_queued_changes()
@@ -27,17 +24,11 @@ class Mirror final : public Replicator {
   [[nodiscard]] bool is_active() const noexcept override {
     return std::holds_alternative<Mirroring>(phase_);
   }
-  [[nodiscard]] std::optional<Time> caught_up_at() const override;
 
  private:
   /// Writing the key for a new term.
-  struct Acquiring {
-    bool keeps_journal;  ///< the journal in etcd came from this directory
-  };
-  /// Listing the journal's chunks in etcd, in order to resume.
-  struct Listing {};
+  struct Acquiring {};
   struct Mirroring {
-    std::optional<JournalUpload> upload;  ///< unset if the journal is not mirrored
     Batch queued{};
     bool is_sending_queued = false;
   };
@@ -48,13 +39,8 @@ class Mirror final : public Replicator {
   void on_guard_failed(const std::string& reason) override;
 
   void try_to_acquire(const KeyPoller& poller);
-  Mirroring& start_mirroring();
-  [[nodiscard]] Action send_changes(Batch changes, bool is_last);
 
-  Env& env_;
-  MirrorBudget* const budget_;
-  std::optional<LeaderKey> last_written_;
-  std::variant<KeyPoller, Acquiring, Listing, Mirroring> phase_;
+  std::variant<KeyPoller, Acquiring, Mirroring> phase_;
   bool is_exiting_ = false;
 };
 

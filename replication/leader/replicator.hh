@@ -25,9 +25,9 @@ struct ReplicatorOptions {
   /// Another holder of the key is presumed dead after this long without a heartbeat.
   Time ttl{};
   Time interval{};  ///< heartbeat interval when there are no changes
-  /// The store's journal directory. A Leader replaces its contents in a failover. For a Mirror it
-  /// may be empty, in which case etcd holds no journal.
-  std::string journal_dir;
+  /// The store's journal directory. A Leader replaces its contents in a failover. A Mirror has
+  /// none.
+  std::string journal_dir{};
   /// The last leader key that was committed from `journal_dir`, if any.
   std::optional<LeaderKey> last_written{};
 };

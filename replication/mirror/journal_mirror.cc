@@ -19,29 +19,11 @@ constexpr std::uint64_t kMaxRecordBytes = 4 * kMaxChunkBytes;
 /// Limits on the puts and deletes in one batch. Together they stay below etcd's limit of 128
 /// operations per transaction.
 constexpr std::size_t kMaxChunks = 60, kMaxDeletes = 60;
-/// This fraction of the budget is reserved for skips.
-constexpr std::uint64_t kSkipShareDivisor = 4;
-
-/// Returns the name of the oldest segment that recovery from the checkpoint at `seq` may read, or
-/// "" if the sorted `files` include no segment.
-std::string first_segment_after(const std::vector<std::pair<std::string, JournalFile>>& files,
-                                Seq seq) {
-  std::string first;
-  for (const auto& [name, file] : files) {
-    if (!store::parse_segment_name(name) || file.bytes == 0) continue;
-    if (first.empty() || file.opening.continues_from <= seq) first = name;
-  }
-  return first;
-}
 
 }  // namespace
 
-JournalMirror::JournalMirror(Env& env, std::string directory, std::string prefix,
-                             MirrorBudget* budget)
-    : env_(env),
-      directory_(std::move(directory)),
-      prefix_(std::move(prefix)),
-      budget_(budget == nullptr ? nullptr : &budget->journal) {}
+JournalMirror::JournalMirror(Env& env, std::string directory, std::string prefix)
+    : env_(env), directory_(std::move(directory)), prefix_(std::move(prefix)) {}
 
 Result<void> JournalMirror::resume_from(const std::vector<KeyValue>& keys) {
   for (const KeyValue& key : keys) {
@@ -51,13 +33,8 @@ Result<void> JournalMirror::resume_from(const std::vector<KeyValue>& keys) {
           fmt::format("invalid etcd key {}: expected a journal chunk (FILE/OFFSET)", key.key));
     // The listing has no values, so the length of a segment's last chunk is unknown. Setting `end`
     // to the start of that chunk makes next() upload it again.
-    const auto [remote, inserted] = confirmed_.try_emplace(
-        chunk->file, RemoteFile{.begin = chunk->offset, .end = chunk->offset});
-    if (!inserted)
-      remote->second.cost += chunk_cost(chunk->file, chunk->offset - remote->second.end);
-    if (inserted && store::parse_checkpoint_name(chunk->file))
-      remote->second.cost = chunk_cost(chunk->file, kMaxChunkBytes);  // for the last chunk
-    remote->second.end = chunk->offset;
+    confirmed_.try_emplace(chunk->file, RemoteFile{.begin = chunk->offset}).first->second.end =
+        chunk->offset;
   }
   return {};
 }
@@ -71,10 +48,7 @@ void JournalMirror::resume_from(const Extents& restored) {
 Result<Batch> JournalMirror::next() {
   BatchBuilder builder{.batch = {}, .remote_after = confirmed_, .record_budget = kMaxRecordBytes};
   auto files = VXS_TRY(open_files(builder));
-  VXS_TRY(budget_ == nullptr ? add_all_files(builder, files) : add_within_budget(builder, files));
-  pending_cost_ = builder.batch.empty() ? 0 : kTransactionCost;
-  for (const Transaction::Put& put : builder.batch.puts)
-    pending_cost_ += put_cost(put.key.size() + put.value.size());
+  VXS_TRY(add_all_files(builder, files));
   builder.batch.seq = recoverable_seq(builder.remote_after);
   pending_ = std::move(builder.remote_after);
   builder.batch.is_complete = pending_complete_ = builder.complete;
@@ -84,7 +58,6 @@ Result<Batch> JournalMirror::next() {
 void JournalMirror::confirm() {
   confirmed_ = pending_;
   complete_ = pending_complete_;
-  if (budget_ != nullptr) budget_->charge(std::exchange(pending_cost_, 0), stored_cost(confirmed_));
 }
 
 Result<void> JournalMirror::add_all_files(BatchBuilder& builder, Files& files) const {
@@ -100,126 +73,6 @@ Result<void> JournalMirror::add_all_files(BatchBuilder& builder, Files& files) c
   }
   if (builder.complete) remove_deleted_files(builder, files);
   return {};
-}
-
-Result<void> JournalMirror::add_within_budget(BatchBuilder& builder, Files& files) {
-  if (skip_) {
-    const bool is_skipping = VXS_TRY(continue_skip(builder));
-    if (is_skipping) return {};
-  }
-  drop_skipped_files(files);
-  std::uint64_t backlog = 0;
-  Files::value_type* newest = nullptr;  // the newest checkpoint
-  for (auto& entry : files) {
-    auto& [name, file] = entry;
-    if (file.bytes == 0) continue;
-    backlog += missing_cost(name, file);
-    const auto remote = builder.remote_after.find(name);
-    if (store::parse_checkpoint_name(name)) {
-      newest = &entry;
-    } else if (remote != builder.remote_after.end() && remote->second.identity == 0) {
-      // After resume_from(), the records in etcd are not known yet.
-      remote->second.opening = file.opening;
-      VXS_TRY(remote->second.records.advance(*file.file, std::min(remote->second.end, file.bytes)));
-    }
-  }
-  const Seq newest_seq =
-      newest == nullptr ? 0 : store::parse_checkpoint_name(newest->first).value_or(0);
-  const bool can_skip = newest != nullptr && newest_seq > skipped_to_;
-  const std::uint64_t skip_cost = can_skip ? missing_cost(newest->first, newest->second) : 0;
-  const std::uint64_t skip_share = budget_->limit() / kSkipShareDivisor;
-  const bool fits = backlog == 0 || backlog + skip_share <= budget_->available();
-  const Seq seq = recoverable_seq(builder.remote_after);
-  const auto oldest =
-      std::ranges::find(files, first_segment_after(files, 0), &Files::value_type::first);
-  const bool has_gap = can_skip && seq > 0 && oldest != files.end() &&
-                       !oldest->second.opening.starts_empty &&
-                       oldest->second.opening.continues_from > seq;
-  if (fits && !has_gap) return add_all_files(builder, files);
-  if (!fits) budget_->record_throttling();
-  if (can_skip && skip_cost <= budget_->available() && (fits || budget_->now() >= next_skip_)) {
-    // Spread the skips over time, so that their share lasts until etcd releases it again.
-    const double fraction =
-        std::min(static_cast<double>(skip_cost) / static_cast<double>(skip_share), 1.0);
-    next_skip_ = budget_->now() +
-                 std::chrono::duration_cast<ByteBudget::Time>(kSupersededLifetime * fraction);
-    std::string first_segment = first_segment_after(files, newest_seq);
-    skip_ = Skip{newest_seq, std::move(newest->second), std::move(first_segment)};
-    const bool is_skipping = VXS_TRY(continue_skip(builder));
-    if (is_skipping) return {};
-  }
-  builder.complete = false;
-  builder.batch.is_postponed = true;
-  return {};
-}
-
-/// Removes the files that the last skip has made unnecessary from `files`.
-void JournalMirror::drop_skipped_files(Files& files) {
-  const auto is_skipped_checkpoint = [this](const auto& file) {
-    return store::parse_checkpoint_name(file.first).value_or(skipped_to_) < skipped_to_;
-  };
-  const bool has_later_checkpoint = std::ranges::any_of(files, [&](const auto& file) {
-    return store::parse_checkpoint_name(file.first) && !is_skipped_checkpoint(file);
-  });
-  if (!has_later_checkpoint) skipped_to_ = 0;  // the journal has been replaced
-  if (skipped_to_ == 0) return;
-  const std::string first_segment = first_segment_after(files, skipped_to_);
-  std::erase_if(files, [&](const auto& file) {
-    return is_skipped_checkpoint(file) ||
-           (store::parse_segment_name(file.first) && file.first < first_segment);
-  });
-}
-
-/// Adds the next chunk of the checkpoint or, once etcd has all of it, deletes the older files.
-/// Returns false, and ends the skip, if nothing is left to do.
-Result<bool> JournalMirror::continue_skip(BatchBuilder& builder) {
-  if (!skip_) return false;
-  Skip& skip = *skip_;
-  const std::string checkpoint = store::checkpoint_name(skip.seq);
-  bool can_add_chunk = true;
-  VXS_TRY(add_checkpoint(builder, checkpoint, skip.checkpoint, can_add_chunk));
-  if (builder.batch.empty()) {
-    for (const auto& [name, remote] : confirmed_) {
-      if (name >= (store::parse_segment_name(name) ? skip.first_segment : checkpoint)) continue;
-      if (builder.batch.deleted_prefixes.size() == kMaxDeletes) break;
-      builder.batch.deleted_prefixes.push_back(prefix_ + name + "/");
-      builder.remote_after.erase(name);
-    }
-  }
-  if (!builder.batch.empty()) {
-    builder.complete = false;
-    return true;
-  }
-  skipped_to_ = skip.seq;
-  skip_.reset();
-  return false;
-}
-
-/// Returns an upper estimate of the cost of uploading the part of a file that etcd lacks.
-std::uint64_t JournalMirror::missing_cost(const std::string& name, const JournalFile& file) const {
-  std::uint64_t bytes = file.bytes;
-  if (const auto found = confirmed_.find(name); found != confirmed_.end()) {
-    const RemoteFile& remote = found->second;
-    const bool is_same = remote.identity == file.identity;
-    if (store::parse_checkpoint_name(name)) {
-      if (is_same || remote.begin == 0) bytes = remote.begin;
-    } else if (is_same || remote.identity == 0) {
-      bytes -= std::min(remote.end, bytes);
-    }
-  }
-  const std::uint64_t remainder = bytes % kMaxChunkBytes;
-  return bytes / kMaxChunkBytes * (chunk_cost(name, kMaxChunkBytes) + kTransactionCost) +
-         (remainder == 0 ? 0 : chunk_cost(name, remainder) + kTransactionCost);
-}
-
-std::uint64_t JournalMirror::chunk_cost(const std::string& name, std::uint64_t bytes) const {
-  return put_cost(prefix_.size() + format_chunk_name({name, 0}).size() + bytes);
-}
-
-std::uint64_t JournalMirror::stored_cost(const RemoteFiles& remote_files) {
-  std::uint64_t cost = 0;
-  for (const auto& [name, remote] : remote_files) cost += remote.cost;
-  return cost;
 }
 
 /// Returns the journal files sorted by name. They are opened newest first: a segment stops growing
@@ -336,7 +189,6 @@ Result<void> JournalMirror::add_chunk(BatchBuilder& builder, const std::string& 
   if (put.value.size() != to - from) {
     return os_error("read", directory_ + "/" + name, EIO);
   }
-  builder.remote_after[name].cost += put_cost(put.key.size() + put.value.size());
   builder.batch.puts.push_back(std::move(put));
   return {};
 }

@@ -3,14 +3,12 @@
 #pragma once
 
 #include <map>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "replication/etcd/etcd.hh"
-#include "replication/mirror/byte_budget.hh"
 #include "replication/mirror/journal_chunks.hh"
 #include "store/base/result.hh"
 
@@ -23,8 +21,8 @@ struct Batch {
   Seq seq = 0;  ///< once committed, etcd has all records up to this one
   /// Once committed, etcd has every record in the directory. Checkpoint data may still be missing.
   bool has_all_records = false;
-  bool is_complete = false;   ///< once committed, etcd has every file in full
-  bool is_postponed = false;  ///< the byte budget does not allow any upload at present
+  bool is_complete = false;    ///< once committed, etcd has every file in full
+  bool is_unreadable = false;  ///< the batch is empty because the journal cannot be read
   [[nodiscard]] bool empty() const noexcept { return deleted_prefixes.empty() && puts.empty(); }
 };
 
@@ -35,18 +33,12 @@ struct Batch {
 /// - A file that was deleted locally is deleted from etcd only after all remaining files have been
 ///   uploaded.
 ///
-/// With a budget, files are uploaded in that way only while all missing data fits and a quarter of
-/// the budget remains. Otherwise the mirror *skips*: it uploads only the newest checkpoint, from
-/// that quarter, and deletes the older files from etcd. It also skips if the daemon has deleted
-/// records before they were uploaded. It never deletes the only recoverable copy to gain space.
-///
 /// Not thread-safe.
 class JournalMirror {
  public:
-  /// `prefix` is the etcd key prefix of the journal, including the trailing slash. `env` and
-  /// `budget` must outlive this object. Without a budget, the size in etcd is unlimited.
-  JournalMirror(Env& env, std::string directory, std::string prefix,
-                MirrorBudget* budget = nullptr);
+  /// `prefix` is the etcd key prefix of the journal, including the trailing slash. `env` must
+  /// outlive this object.
+  JournalMirror(Env& env, std::string directory, std::string prefix);
 
   /// Resumes from the chunks that an earlier JournalMirror uploaded from the same directory. Call
   /// this before the first next(). Fails if a key is not a valid chunk name.
@@ -74,7 +66,6 @@ class JournalMirror {
     std::uint64_t begin = 0, end = 0;
     store::SegmentOpening opening{};
     RecordCursor records{};
-    std::uint64_t cost = 0;  ///< sum of put_cost() over the chunks
   };
   using RemoteFiles = std::map<std::string, RemoteFile>;
   /// The state of a batch under construction.
@@ -85,20 +76,8 @@ class JournalMirror {
     bool complete = true;
   };
   using Files = std::vector<std::pair<std::string, JournalFile>>;
-  /// A skip in progress.
-  struct Skip {
-    Seq seq = 0;
-    JournalFile checkpoint;     ///< kept open, because a busy daemon soon deletes it
-    std::string first_segment;  ///< the oldest segment that is needed after the checkpoint
-  };
 
   [[nodiscard]] Result<void> add_all_files(BatchBuilder& builder, Files& files) const;
-  [[nodiscard]] Result<void> add_within_budget(BatchBuilder& builder, Files& files);
-  void drop_skipped_files(Files& files);
-  [[nodiscard]] Result<bool> continue_skip(BatchBuilder& builder);
-  [[nodiscard]] std::uint64_t missing_cost(const std::string& name, const JournalFile& file) const;
-  [[nodiscard]] std::uint64_t chunk_cost(const std::string& name, std::uint64_t bytes) const;
-  [[nodiscard]] static std::uint64_t stored_cost(const RemoteFiles& remote_files);
   [[nodiscard]] Result<Files> open_files(BatchBuilder& builder) const;
   [[nodiscard]] Result<void> add_records(BatchBuilder& builder, const std::string& name,
                                          JournalFile& file) const;
@@ -117,12 +96,6 @@ class JournalMirror {
   RemoteFiles confirmed_;  ///< the current contents of etcd
   RemoteFiles pending_;    ///< the contents once the last batch is committed
   bool pending_complete_ = false, complete_ = false;
-
-  ByteBudget* const budget_;
-  std::uint64_t pending_cost_ = 0;  ///< the cost of the last batch
-  std::optional<Skip> skip_;
-  Seq skipped_to_ = 0;  ///< the files before this checkpoint are not mirrored
-  ByteBudget::Time next_skip_{};
 };
 
 }  // namespace vxs::replication

@@ -42,7 +42,7 @@ constexpr std::chrono::seconds kVersionInterval{60};
 /// The daemon is reported as unreachable after this long without a reply. A daemon that is busy or
 /// restarting replies sooner.
 constexpr std::chrono::seconds kReplyTimeout{5};
-constexpr std::size_t kMaxValueBytes = 128;
+constexpr std::size_t kMaxNameBytes = 128;
 constexpr std::size_t kMaxDisks = 64;
 /// Limits the time spent on watch events per update, so that a guest cannot delay it indefinitely.
 constexpr std::chrono::seconds kMaxEventTime{1};
@@ -83,8 +83,7 @@ namespace {
 
 class Connection {
  public:
-  Connection(DomainMonitor::SharedState& shared, const std::vector<std::string>& nodes)
-      : shared_(shared), nodes_(nodes), handle_(xs_open(0)) {}
+  explicit Connection(DomainMonitor::SharedState& shared) : shared_(shared), handle_(xs_open(0)) {}
 
   /// Waits for watch events or the probe interval, then publishes any changes. Returns false if the
   /// connection has failed.
@@ -178,20 +177,14 @@ class Connection {
     operation(handle_.get(), libxl_devices(domid).c_str(), token.c_str());
     operation(handle_.get(), xen::backend_path(0, "vbd", static_cast<DomId>(domid)).c_str(),
               token.c_str());
-    for (const std::string& node : nodes_) {
-      operation(handle_.get(), node_path(domid, node).c_str(), token.c_str());
-    }
+    operation(handle_.get(), node_path(domid, "name").c_str(), token.c_str());
   }
 
   void read(std::pair<const std::uint32_t, DomainNodes>& domain) {
     domain.second = {};
     domain.second.vm = read_vm_path(domain.first);
-    for (const std::string& node : nodes_) {
-      if (auto value = read(node_path(domain.first, node))) {
-        value->resize(std::min(value->size(), kMaxValueBytes));
-        domain.second.nodes[node] = *std::move(value);
-      }
-    }
+    domain.second.name =
+        read(node_path(domain.first, "name")).value_or("").substr(0, kMaxNameBytes);
     // A stub domain has the disks and the name of the VM that it serves.
     const bool is_stub = read(node_path(domain.first, "target")).has_value();
     // XAPI identifies VMs by UUID only, and allows several to have the same name.
@@ -243,7 +236,6 @@ class Connection {
   }
 
   DomainMonitor::SharedState& shared_;
-  const std::vector<std::string>& nodes_;
   const client::StoreHandle handle_;
   bool is_watching_ = false, is_list_stale_ = false;
   std::string version_;
@@ -252,11 +244,10 @@ class Connection {
   Domains domains_;
 };
 
-[[noreturn]] void run_monitor(const std::shared_ptr<DomainMonitor::SharedState>& shared,
-                              const std::vector<std::string>& nodes) {
+[[noreturn]] void run_monitor(const std::shared_ptr<DomainMonitor::SharedState>& shared) {
   for (;;) {
     shared->record_request();
-    Connection connection(*shared, nodes);
+    Connection connection(*shared);
     // The sleep rate-limits updates: all changes made in the meantime are read together.
     while (connection.poll_once()) std::this_thread::sleep_for(kUpdateInterval);
     std::this_thread::sleep_for(kUpdateInterval);
@@ -265,11 +256,8 @@ class Connection {
 
 }  // namespace
 
-DomainMonitor::DomainMonitor(std::vector<std::string> nodes)
-    : shared_(std::make_shared<SharedState>()) {
-  std::thread([shared = shared_, nodes = std::move(nodes)] {
-    run_monitor(shared, nodes);
-  }).detach();
+DomainMonitor::DomainMonitor() : shared_(std::make_shared<SharedState>()) {
+  std::thread([shared = shared_] { run_monitor(shared); }).detach();
 }
 
 int DomainMonitor::fd() const noexcept { return shared_->event.get(); }

@@ -4,8 +4,6 @@
 
 #include <memory>
 #include <optional>
-#include <string>
-#include <vector>
 
 #include "replication/vms/vm_list.hh"
 
@@ -15,15 +13,14 @@ namespace vxs::replication {
 /// The thread is detached and runs until the process exits.
 class DomainMonitor {
  public:
-  /// `nodes` are the nodes to read from each domain, relative to its domain path. libxenstore
-  /// selects the socket, based on XENSTORED_PATH.
-  explicit DomainMonitor(std::vector<std::string> nodes);
+  /// libxenstore selects the socket, based on XENSTORED_PATH.
+  DomainMonitor();
 
   /// Returns a descriptor that becomes readable when take_update() has new data.
   [[nodiscard]] int fd() const noexcept;
   /// Returns all domains except dom0 if any domain has appeared, disappeared or changed since the
-  /// last call, and nullopt otherwise. There is at most one update per second, however often guests
-  /// write. Values are truncated to 128 bytes.
+  /// last call, and nullopt otherwise. There is at most one update per second.
+  /// Names are truncated to 128 bytes.
   [[nodiscard]] std::optional<Domains> take_update();
   /// Returns the status of the Xenstore daemon, which is probed every few seconds even when the
   /// host is idle.

@@ -17,7 +17,7 @@ namespace {
 constexpr std::int64_t kMigrationSeconds = 60;
 
 bool is_migrating(const VmEntry& vm) {
-  const std::string name = vm.name();
+  const std::string& name = vm.name;
   return name.ends_with("--incoming") || name.ends_with("--migratedaway");
 }
 
@@ -56,7 +56,7 @@ std::vector<DuplicateVm> find_duplicate_vms(const std::vector<PoolStore>& hosts)
     for (const VmEntry& vm : host.vms) {
       if (seconds_on_host(host, vm) <= kMigrationSeconds || is_migrating(vm)) continue;
       add_instance(by_uuid[vm.uuid], {&host, &vm});
-      if (vm.has_unique_name && !vm.name().empty()) add_instance(by_name[vm.name()], {&host, &vm});
+      if (vm.has_unique_name && !vm.name.empty()) add_instance(by_name[vm.name], {&host, &vm});
       if (vm.may_share_disks) continue;
       for (const std::string& disk : vm.disks) {
         add_instance(by_disk[disk], {&host, &vm});
@@ -89,7 +89,7 @@ std::vector<DuplicateVm> find_duplicate_vms(const std::vector<PoolStore>& hosts)
 std::string describe_instances(const DuplicateVm& duplicate) {
   std::vector<std::string> domains, evidence;
   for (const auto& [host, vm] : duplicate.instances) {
-    const std::string name = protocol::escaped(vm->name());
+    const std::string name = protocol::escaped(vm->name);
     domains.push_back(name.empty() ? fmt::format("dom{} on {}", vm->domid, host->name)
                                    : fmt::format("{} (dom{}) on {}", name, vm->domid, host->name));
   }
@@ -114,7 +114,7 @@ bool matches_pattern(const VmEntry& vm, const std::string& pattern) {
   const auto matches = [&](const std::string& text) {
     return fnmatch(pattern.c_str(), text.c_str(), 0) == 0;
   };
-  return pattern.empty() || matches(vm.name()) || matches(vm.uuid);
+  return pattern.empty() || matches(vm.name) || matches(vm.uuid);
 }
 
 }  // namespace vxs::replication

@@ -16,10 +16,8 @@ using nlohmann::json;
 constexpr std::size_t kMaxLastBootBytes = 512 * 1024;
 
 json vm_to_object(const VmEntry& vm) {
-  json object(vm.nodes);
-  object["domid"] = vm.domid;  // these fields override nodes of the same name in `vm-keys`
-  object["since"] = vm.since;
-  object.erase("first-since");
+  json object{{"domid", vm.domid}, {"since", vm.since}};
+  if (!vm.name.empty()) object["name"] = vm.name;
   if (!vm.first_since.empty()) object["first-since"] = vm.first_since;
   if (!vm.disks.empty()) object["disks"] = vm.disks;
   if (!vm.pool_disks.empty()) object["pool-disks"] = vm.pool_disks;
@@ -34,7 +32,7 @@ std::string serialise(const json& value) {
 
 std::optional<VmEntry> vm_from_object(std::string_view uuid, const json& object) {
   if (!object.is_object() || !xen::is_uuid(uuid)) return std::nullopt;
-  VmEntry vm{.uuid = std::string(uuid), .domid = 0, .since = {}, .nodes = {}};
+  VmEntry vm{.uuid = std::string(uuid), .domid = 0, .since = {}, .name = {}};
   for (const auto& [key, value] : object.items()) {
     if (key == "domid" && value.is_number_unsigned()) {
       vm.domid = value.get<std::uint32_t>();
@@ -54,8 +52,8 @@ std::optional<VmEntry> vm_from_object(std::string_view uuid, const json& object)
       for (const json& disk : value) {
         if (disk.is_string()) vm.pool_disks.insert(disk.get<std::string>());
       }
-    } else if (value.is_string()) {
-      vm.nodes[key] = value.get<std::string>();
+    } else if (key == "name" && value.is_string()) {
+      vm.name = value.get<std::string>();
     }
   }
   return vm;
@@ -64,11 +62,6 @@ std::optional<VmEntry> vm_from_object(std::string_view uuid, const json& object)
 json parse(std::string_view text) { return json::parse(text, nullptr, false); }
 
 }  // namespace
-
-std::string VmEntry::name() const {
-  const auto found = nodes.find("name");
-  return found == nodes.end() ? std::string() : found->second;
-}
 
 std::string vm_prefix(std::string_view store) { return fmt::format("{}{}/", kVmKeyPrefix, store); }
 

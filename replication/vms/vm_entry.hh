@@ -3,7 +3,6 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -12,15 +11,15 @@
 
 namespace vxs::replication {
 
-/// One running VM, stored in `/vxs/vm/<store>/<uuid>`.
+/// One running VM, stored in `/vxs/vm/<store>/<uuid>`. No field comes from a node that a guest can
+/// write.
 struct VmEntry {
   std::string uuid;
   std::uint32_t domid = 0;
   /// When the VM appeared on its host, by the host's clock, e.g. "2026-12-19T23:00:01Z".
   std::string since;
-  /// Values of selected nodes, such as `name`, keyed by their path relative to
-  /// `/local/domain/<domid>`. Guests can control the values, so escape them before printing.
-  std::map<std::string, std::string> nodes;
+  /// Empty if the domain has no name. It can contain any bytes, so escape it before printing.
+  std::string name;
   /// The disk_identity() of each writable disk, sorted.
   std::vector<std::string> disks{};
   /// Whether the name identifies the VM within its pool, so that a second VM with this name is a
@@ -33,7 +32,6 @@ struct VmEntry {
   /// Those of `disks` that block-pool has attached, which must therefore have a lock.
   std::set<std::string> pool_disks{};
 
-  [[nodiscard]] std::string name() const;
   friend bool operator==(const VmEntry&, const VmEntry&) = default;
 };
 
@@ -49,7 +47,7 @@ inline constexpr std::string_view kVmKeyPrefix = "/vxs/vm/";
 
 /// Serialises a VM. Invalid UTF-8 is replaced with U+FFFD.
 [[nodiscard]] std::string vm_to_json(const VmEntry& vm);
-/// Returns nullopt if `uuid` is invalid or `json` is not a JSON object.
+/// Returns nullopt if `uuid` is invalid or `json` is not a JSON object. Drops unknown fields.
 [[nodiscard]] std::optional<VmEntry> parse_vm(std::string_view uuid, std::string_view json);
 
 /// The status of a host's Xenstore daemon as seen by its replicator, stored in

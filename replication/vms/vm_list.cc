@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <optional>
-#include <tuple>
 #include <utility>
 
 #include "store/xen/paths.hh"
@@ -16,19 +15,18 @@ namespace {
 constexpr std::size_t kMaxChanges = 100;
 /// A batch is closed at this size, to stay below etcd's limit of 1.5 MiB per request.
 constexpr std::uint64_t kMaxBatchBytes = 256 << 10;
+/// The limits of VmList::accepts_domains().
+constexpr Time kTimePerByte = Time(std::chrono::seconds(1)) / (8 << 10);
+constexpr std::int64_t kBurstBytes = 1 << 20;
+/// The approximate size of a revision's key and metadata in etcd.
+constexpr std::size_t kRevisionBytes = 256;
 /// A VM that returns within this many seconds is considered to have rebooted.
 constexpr std::int64_t kRebootSeconds = 30;
 
 }  // namespace
 
-VmList::VmList(std::string_view store, std::string boot_id, ByteBudget* budget)
-    : prefix_(vm_prefix(store)), boot_id_(std::move(boot_id)), budget_(budget) {}
-
-VmList::Value VmList::to_value(VmEntry vm) {
-  std::string full = vm_to_json(vm);
-  std::erase_if(vm.nodes, [](const auto& node) { return node.first != "name"; });
-  return {.full = std::move(full), .essential = vm_to_json(vm)};
-}
+VmList::VmList(std::string_view store, std::string boot_id)
+    : prefix_(vm_prefix(store)), boot_id_(std::move(boot_id)) {}
 
 void VmList::load(const std::vector<KeyValue>& keys) {
   in_etcd_.clear();
@@ -40,22 +38,22 @@ void VmList::load(const std::vector<KeyValue>& keys) {
     if (name != kLastBootKey && name != kXenstoreKey && !xen::is_uuid(name))
       continue;  // unknown key, written by a later version
     auto vm = parse_vm(name, key.value);
-    in_etcd_[key.key] = {.full = key.value, .essential = vm ? to_value(*vm).essential : key.value};
+    in_etcd_[key.key] = key.value;
     if (vm) listed.vms.push_back(*std::move(vm));
   }
   const std::string key = prefix_ + std::string(kLastBootKey);
   if (last_boot && last_boot->boot_id == boot_id_) {
-    desired_[key] = in_etcd_[key];
+    // Serialising the entries again drops the guests' values that version 0.3.0 published.
+    desired_[key] = last_boot_to_json(*last_boot);
     if (has_domains_) return;
     // Assume that these VMs are still running until the first update from Xenstore.
     for (VmEntry& vm : listed.vms) {
-      desired_[prefix_ + vm.uuid] = in_etcd_[prefix_ + vm.uuid];
+      desired_[prefix_ + vm.uuid] = vm_to_json(vm);
       vms_[vm.uuid] = std::move(vm);
     }
   } else if (!desired_.contains(key)) {
     if (listed.vms.empty() && last_boot) listed.vms = std::move(last_boot->vms);
-    const std::string value = last_boot_to_json(listed);
-    desired_[key] = {.full = value, .essential = value};
+    desired_[key] = last_boot_to_json(listed);
   }
 }
 
@@ -73,7 +71,7 @@ void VmList::update(const Domains& domains, std::string_view timestamp) {
     VmEntry vm{.uuid = uuid,
                .domid = domid,
                .since = std::string(timestamp),
-               .nodes = domain.nodes,
+               .name = domain.name,
                .disks = domain.disks,
                .has_unique_name = domain.has_unique_name,
                .may_share_disks = domain.may_share_disks,
@@ -82,7 +80,7 @@ void VmList::update(const Domains& domains, std::string_view timestamp) {
     if (previous == vms_.end() || previous->second.domid != domid) {
       // The UUID of a running domain can change, so also match on domid and name.
       previous = std::ranges::find_if(vms_, [&vm](const auto& entry) {
-        return entry.second.domid == vm.domid && entry.second.name() == vm.name();
+        return entry.second.domid == vm.domid && entry.second.name == vm.name;
       });
     }
     if (previous != vms_.end()) vm.since = previous->second.since;
@@ -94,64 +92,41 @@ void VmList::update(const Domains& domains, std::string_view timestamp) {
     vms[uuid] = std::move(vm);
   }
   for (const auto& [uuid, vm] : vms_) desired_.erase(prefix_ + uuid);
-  for (const auto& [uuid, vm] : vms) desired_[prefix_ + uuid] = to_value(vm);
+  for (const auto& [uuid, vm] : vms) desired_[prefix_ + uuid] = vm_to_json(vm);
   vms_ = std::move(vms);
   has_domains_ = true;
 }
 
 void VmList::update(const XenstoreStatus& daemon) {
-  const std::string value = xenstore_status_to_json(daemon);
-  desired_[prefix_ + std::string(kXenstoreKey)] = {.full = value, .essential = value};
+  desired_[prefix_ + std::string(kXenstoreKey)] = xenstore_status_to_json(daemon);
 }
 
-Batch VmList::next() {
+Batch VmList::next(Time now) {
   Batch batch;
   // Puts come first, so that `last-boot` is written before the VMs in it are deleted.
   if (add_puts(batch)) add_deletes(batch);
-  if (budget_ == nullptr) return batch;
-  std::uint64_t added = batch.empty() ? 0 : kTransactionCost, stored = 0;
-  for (const auto& [key, value] : batch.puts) added += put_cost(key.size() + value.size());
-  for (const auto& [key, value] : in_etcd_) stored += put_cost(key.size() + value.full.size());
-  budget_->charge(added, stored);
+  std::size_t bytes = kRevisionBytes * batch.deleted_prefixes.size();
+  for (const auto& [key, value] : batch.puts) bytes += kRevisionBytes + value.size();
+  paid_until_ = std::max(paid_until_, now) + kTimePerByte * static_cast<std::int64_t>(bytes);
   return batch;
+}
+
+bool VmList::accepts_domains(Time now) const noexcept {
+  return paid_until_ <= now + kTimePerByte * kBurstBytes;
 }
 
 /// Returns false if the batch is full.
 bool VmList::add_puts(Batch& batch) {
-  // The budget goes to the most important changes first, and then to the least recently updated VM.
-  enum class Priority : std::uint8_t { kHostKey, kEssential, kGuestValues };
-  std::vector<std::tuple<Priority, std::uint64_t, std::string>> changes;
-  for (const auto& [key, value] : desired_) {
+  std::size_t bytes = 0;
+  // In reverse order, `last-boot` is written before the entries that it saves are overwritten.
+  for (auto entry = desired_.rbegin(); entry != desired_.rend(); ++entry) {
+    const auto& [key, value] = *entry;
     const auto stored = in_etcd_.find(key);
-    const bool is_new = stored == in_etcd_.end();
-    if (!is_new && stored->second.full == value.full) continue;
-    Priority priority = Priority::kGuestValues;
-    if (is_new || stored->second.essential != value.essential) priority = Priority::kEssential;
-    if (!xen::is_uuid(std::string_view(key).substr(prefix_.size()))) priority = Priority::kHostKey;
-    changes.emplace_back(priority, is_new ? 0 : stored->second.serial, key);
-  }
-  std::ranges::sort(changes);
-  std::uint64_t cost = kTransactionCost;
-  bool allows_guest_values = true;
-  for (const auto& [priority, serial, key] : changes) {
-    if (batch.puts.size() == kMaxChanges || cost >= kMaxBatchBytes) return false;
-    Value value = desired_.at(key);
-    if (budget_ != nullptr && priority != Priority::kHostKey) {
-      const std::uint64_t used = budget_->used() + cost;
-      allows_guest_values = allows_guest_values &&
-                            used + put_cost(key.size() + value.full.size()) <= budget_->limit() / 2;
-      if (!allows_guest_values) {
-        const bool fits = priority == Priority::kEssential &&
-                          used + put_cost(key.size() + value.essential.size()) <= budget_->limit();
-        if (!fits || value.full != value.essential) budget_->record_throttling();
-        if (!fits) continue;
-        value.full = value.essential;
-      }
-    }
-    cost += put_cost(key.size() + value.full.size());
-    batch.puts.push_back({key, value.full});
-    value.serial = ++last_serial_;
-    in_etcd_[key] = std::move(value);
+    if (stored != in_etcd_.end() && stored->second == value) continue;
+    if (batch.puts.size() == kMaxChanges || bytes >= kMaxBatchBytes) return false;
+    bytes += key.size() + value.size();
+    batch.puts.push_back({key, value});
+    in_etcd_[key] = value;
   }
   return true;
 }

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "replication/etcd/etcd.hh"
+#include "replication/leader/actions.hh"
 #include "replication/mirror/journal_mirror.hh"
 #include "replication/vms/vm_entry.hh"
 
@@ -20,11 +21,11 @@ struct DomainNodes {
   /// "/vm/<uuid>" with the UUID of the domain's VM, even while the `vm` node has a temporary one.
   /// Empty if the VM has migrated out of the domain.
   std::string vm;
-  std::map<std::string, std::string> nodes;  ///< see VmEntry::nodes
-  std::vector<std::string> disks{};          ///< see VmEntry::disks
-  bool has_unique_name = true;               ///< see VmEntry::has_unique_name
-  bool may_share_disks = false;              ///< see VmEntry::may_share_disks
-  std::set<std::string> pool_disks{};        ///< see VmEntry::pool_disks
+  std::string name;                    ///< see VmEntry::name
+  std::vector<std::string> disks{};    ///< see VmEntry::disks
+  bool has_unique_name = true;         ///< see VmEntry::has_unique_name
+  bool may_share_disks = false;        ///< see VmEntry::may_share_disks
+  std::set<std::string> pool_disks{};  ///< see VmEntry::pool_disks
 };
 /// Maps domids to their nodes.
 using Domains = std::map<std::uint32_t, DomainNodes>;
@@ -32,11 +33,7 @@ using Domains = std::map<std::uint32_t, DomainNodes>;
 class VmList {
  public:
   /// `boot_id` must change each time the host boots.
-  ///
-  /// `budget`, if given, must outlive this object. Once half of it is used, the values that guests
-  /// can write are no longer updated, which leaves the other half for VMs that start, stop or
-  /// change.
-  VmList(std::string_view store, std::string boot_id, ByteBudget* budget = nullptr);
+  VmList(std::string_view store, std::string boot_id);
 
   /// Returns the prefix of all keys in this list.
   [[nodiscard]] const std::string& prefix() const noexcept { return prefix_; }
@@ -54,29 +51,26 @@ class VmList {
 
   /// Returns the changes for the next transaction, at most 100 keys. Each change is returned only
   /// once. The batch is empty if there are no more changes.
-  [[nodiscard]] Batch next();
+  [[nodiscard]] Batch next(Time now);
+  /// Returns false while the caller must hold back new domains, because the batches have exceeded
+  /// 8 KiB per second by more than 1 MiB. etcd keeps every old value until its next compaction, so
+  /// guests that reboot in a loop could otherwise fill it.
+  [[nodiscard]] bool accepts_domains(Time now) const noexcept;
 
  private:
-  struct Value {
-    std::string full;
-    std::string essential;     ///< without the values that guests can write
-    std::uint64_t serial = 0;  ///< in `in_etcd_`: increases with each put
-  };
   /// A VM that has left the list, and may be rebooting.
   struct Departure {
     std::int64_t time = 0;
     std::string first_since;
   };
-  [[nodiscard]] static Value to_value(VmEntry vm);
   [[nodiscard]] bool add_puts(Batch& batch);
   void add_deletes(Batch& batch);
 
   const std::string prefix_, boot_id_;
-  ByteBudget* const budget_;
-  std::map<std::string, Value> desired_, in_etcd_;  ///< keyed by etcd key
-  std::map<std::string, VmEntry> vms_;              ///< keyed by UUID
-  std::map<std::string, Departure> departures_;     ///< keyed by UUID
-  std::uint64_t last_serial_ = 0;
+  std::map<std::string, std::string> desired_, in_etcd_;  ///< keyed by etcd key
+  std::map<std::string, VmEntry> vms_;                    ///< keyed by UUID
+  std::map<std::string, Departure> departures_;           ///< keyed by UUID
+  Time paid_until_{};  ///< when the past batches would have been complete at the sustained rate
   bool has_domains_ = false;
 };
 

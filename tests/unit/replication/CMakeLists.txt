@@ -1,6 +1,5 @@
 vxs_test(replication_test
   SOURCES
-    byte_budget_test.cc
     discovery_test.cc
     disk_identity_test.cc
     disk_lock_test.cc

@@ -40,7 +40,6 @@ int run(Context& context, const PoolOptions& options) {
   const char* const path = std::getenv("PATH");
   setenv("PATH", ((path == nullptr ? "/usr/bin:/bin" : path) + std::string(":/usr/sbin")).c_str(),
          1);
-  unsetenv(kRepositoryVariable);  // It would override the store that `pool open` selects.
   execvp(kProgram, argv.data());
   Error error = os_error("cannot execute", kProgram, errno).value();
   error.hint = std::string("vxs pool needs ") + kProgram +
@@ -62,7 +61,6 @@ Command pool_command() {
       "  status               Show the hosts, the HA store and any problems\n"
       "  vms [PATTERN]        List VMs and the hosts they run on\n"
       "  watch                Print all VMs, then each change, as JSON lines\n"
-      "  open STORE [-- CMD]  Run CMD or a shell on a temporary copy of a store\n"
       "\nManage the disk locks:\n"
       "  locks                List the disk locks\n"
       "  release HOST         Release the disk locks of a host\n"
@@ -79,7 +77,7 @@ Command pool_command() {
       "  backup FILE          Save the pool's data and credentials to a file\n"
       "  restore FILE         Rebuild the pool from a backup\n";
   command.needs = [&options] { return pool_needs(options.arguments); };
-  command.examples = {"vxs pool", "vxs pool vms 'web*'", "vxs pool open host-a -- vxs log -n 3"};
+  command.examples = {"vxs pool", "vxs pool vms 'web*'", "vxs pool locks"};
   return command;
 }
 

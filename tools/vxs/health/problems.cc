@@ -530,11 +530,7 @@ class ProblemFinder {
     } else if (const double lag = health_.replicator->lag_seconds.value_or(0);
                lag > kMaxReplicationLagSeconds && !health_.replicator->no_leader_seconds) {
       add("replication-lagging", fmt::format("Replication to etcd lags by {:.1f} s.", lag),
-          std::string("If this host fails, its latest changes are lost. ") +
-              (health_.replicator->throttled == true
-                   ? "The mirror has exhausted its budget: find the busy guest with 'vxs top', or "
-                     "raise budget in [replication]."
-                   : "Check the health of etcd and the log of vxenstored-replicate."));
+          "Check the health of etcd and the log of vxenstored-replicate.");
     }
   }
 

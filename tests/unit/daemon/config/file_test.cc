@@ -254,10 +254,13 @@ TEST_F(File, IgnoresReplicatorTables) {
       {{"/f", "[replication]\netcd = ['http://[::1]:2379']\njournal = true\n[ha-store]\na = 1\n"}},
       {});
   ASSERT_TRUE(result) << result.error().message;
-  EXPECT_TRUE(result->replicate_journal);
-  EXPECT_EQ(
-      file_error("[replication]\njournal = 1\n"),
-      ":2: invalid value '1' for 'replication.journal': expected true or false, without quotes");
+  EXPECT_THAT(
+      result->warnings,
+      testing::Contains(testing::HasSubstr("/f:3: 'replication.journal' has been removed")));
+  EXPECT_EQ(result->pool_error, "/f:5: unknown key 'ha-store.a'");
+  EXPECT_EQ(file_error("[replication]\nshare-history = 1\n"),
+            ":2: invalid value '1' for 'replication.share-history': expected true or false, "
+            "without quotes");
 }
 
 TEST_F(File, BadValuesAreErrorsWithFileAndLine) {

@@ -130,7 +130,6 @@ TEST_F(Options, HaStoreDisablesXenAndSurvivesReboot) {
   EXPECT_TRUE(config.ha_store);
   EXPECT_EQ(config.xen, XenMode::kOff);
   EXPECT_TRUE(config.restore_on_reboot(true));
-  EXPECT_TRUE(config.replicate_journal);
   EXPECT_THAT(parse_error({"--ha-store", "--xen=on"}), HasSubstr("with xen 'on'"));
   EXPECT_THAT(parse_error({"--ha-store", "--on-reboot=reset"}),
               HasSubstr("with on-reboot 'reset'"));
