@@ -2,9 +2,9 @@ vxs_library(vxs_replication
   SOURCES
     etcd/discovery.cc
     pool/members.cc
-    mirror/journal_chunks.cc
-    mirror/journal_mirror.cc
-    mirror/journal_restorer.cc
+    journal/journal_chunks.cc
+    journal/upload_planner.cc
+    journal/journal_restorer.cc
     leader/bootstrap.cc
     leader/ha_keys.cc
     leader/journal_upload.cc

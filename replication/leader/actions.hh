@@ -6,7 +6,7 @@
 #include <variant>
 
 #include "replication/etcd/etcd.hh"
-#include "replication/mirror/journal_restorer.hh"
+#include "replication/journal/journal_restorer.hh"
 
 namespace vxs::replication {
 

@@ -12,7 +12,7 @@ ReadRequest journal_keys_request(std::string_view store) {
 
 JournalUpload::JournalUpload(Env& env, const ReplicatorOptions& options)
     : files_(
-          std::make_unique<JournalMirror>(env, options.journal_dir, journal_prefix(options.store))),
+          std::make_unique<UploadPlanner>(env, options.journal_dir, journal_prefix(options.store))),
       interval_(options.interval) {}
 
 std::optional<Batch> JournalUpload::next(Time now, bool is_heartbeat_due) {

@@ -10,7 +10,7 @@
 
 namespace vxs::replication {
 
-/// Returns the request whose reply is the argument of JournalMirror::resume_from().
+/// Returns the request whose reply is the argument of UploadPlanner::resume_from().
 [[nodiscard]] ReadRequest journal_keys_request(std::string_view store);
 
 class JournalUpload {
@@ -19,7 +19,7 @@ class JournalUpload {
   JournalUpload(Env& env, const ReplicatorOptions& options);
 
   /// Gives access to resume_from(), before the first next().
-  [[nodiscard]] JournalMirror& files() noexcept { return *files_; }
+  [[nodiscard]] UploadPlanner& files() noexcept { return *files_; }
   /// Makes the next call of next() scan the directory.
   void wake() noexcept { is_woken_ = true; }
   /// Returns the changes to commit now, if any. With `is_heartbeat_due`, it always returns a batch;
@@ -42,7 +42,7 @@ class JournalUpload {
  private:
   enum class InFlight : std::uint8_t { kNothing, kSomeRecords, kAllRecords };
 
-  std::unique_ptr<JournalMirror> files_;
+  std::unique_ptr<UploadPlanner> files_;
   Time interval_, next_scan_ = Time::min(), failing_since_{};
   std::optional<Time> caught_up_at_;
   std::string error_;

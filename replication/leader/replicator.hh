@@ -12,9 +12,9 @@
 #include <optional>
 #include <string>
 
+#include "replication/journal/upload_planner.hh"
 #include "replication/leader/actions.hh"
 #include "replication/leader/ha_keys.hh"
-#include "replication/mirror/journal_mirror.hh"
 
 namespace vxs::replication {
 

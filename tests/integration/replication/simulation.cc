@@ -13,9 +13,9 @@
 #include <random>
 #include <set>
 
+#include "replication/journal/journal_chunks.hh"
 #include "replication/leader/leader.hh"
 #include "replication/leader/recovery.hh"
-#include "replication/mirror/journal_chunks.hh"
 #include "store/base/bytes.hh"
 #include "tests/support/replication/fake_etcd.hh"
 #include "tests/support/replication/journal_builder.hh"

@@ -1,4 +1,4 @@
-// Writes minimal journal files with only the parts that JournalMirror reads: headers, frames and
+// Writes minimal journal files with only the parts that UploadPlanner reads: headers, frames and
 // published lengths. The frames have no checksums, so the daemon could not recover from these
 // files.
 #pragma once

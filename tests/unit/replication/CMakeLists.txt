@@ -4,7 +4,7 @@ vxs_test(replication_test
     disk_identity_test.cc
     disk_lock_test.cc
     host_locks_test.cc
-    journal_mirror_test.cc
+    upload_planner_test.cc
     leader_test.cc
     members_test.cc
     pool_checks_test.cc

@@ -1,4 +1,4 @@
-#include "replication/mirror/journal_mirror.hh"
+#include "replication/journal/upload_planner.hh"
 
 #include <fmt/format.h>
 
@@ -22,10 +22,10 @@ constexpr std::size_t kMaxChunks = 60, kMaxDeletes = 60;
 
 }  // namespace
 
-JournalMirror::JournalMirror(Env& env, std::string directory, std::string prefix)
+UploadPlanner::UploadPlanner(Env& env, std::string directory, std::string prefix)
     : env_(env), directory_(std::move(directory)), prefix_(std::move(prefix)) {}
 
-Result<void> JournalMirror::resume_from(const std::vector<KeyValue>& keys) {
+Result<void> UploadPlanner::resume_from(const std::vector<KeyValue>& keys) {
   for (const KeyValue& key : keys) {
     const auto chunk = parse_chunk_name(std::string_view(key.key).substr(prefix_.size()));
     if (!chunk)
@@ -39,13 +39,13 @@ Result<void> JournalMirror::resume_from(const std::vector<KeyValue>& keys) {
   return {};
 }
 
-void JournalMirror::resume_from(const Extents& restored) {
+void UploadPlanner::resume_from(const Extents& restored) {
   for (const auto& [name, extent] : restored) {
     confirmed_[name] = {.begin = extent.begin, .end = extent.end, .records = extent.records};
   }
 }
 
-Result<Batch> JournalMirror::next() {
+Result<Batch> UploadPlanner::next() {
   BatchBuilder builder{.batch = {}, .remote_after = confirmed_, .record_budget = kMaxRecordBytes};
   auto files = VXS_TRY(open_files(builder));
   VXS_TRY(add_all_files(builder, files));
@@ -55,12 +55,12 @@ Result<Batch> JournalMirror::next() {
   return std::move(builder.batch);
 }
 
-void JournalMirror::confirm() {
+void UploadPlanner::confirm() {
   confirmed_ = pending_;
   complete_ = pending_complete_;
 }
 
-Result<void> JournalMirror::add_all_files(BatchBuilder& builder, Files& files) const {
+Result<void> UploadPlanner::add_all_files(BatchBuilder& builder, Files& files) const {
   for (auto& [name, file] : files) {
     if (!store::parse_segment_name(name)) continue;
     VXS_TRY(add_records(builder, name, file));
@@ -77,7 +77,7 @@ Result<void> JournalMirror::add_all_files(BatchBuilder& builder, Files& files) c
 
 /// Returns the journal files sorted by name. They are opened newest first: a segment stops growing
 /// once its successor exists, so this order cannot miss a record between two segments.
-Result<JournalMirror::Files> JournalMirror::open_files(BatchBuilder& builder) const {
+Result<UploadPlanner::Files> UploadPlanner::open_files(BatchBuilder& builder) const {
   auto names = VXS_TRY(env_.list_directory(directory_));
   std::sort(names.begin(), names.end(), std::greater<>());  // the numbers are zero-padded
   Files files;
@@ -96,7 +96,7 @@ Result<JournalMirror::Files> JournalMirror::open_files(BatchBuilder& builder) co
   return files;
 }
 
-void JournalMirror::remove_deleted_files(BatchBuilder& builder, const Files& files) const {
+void UploadPlanner::remove_deleted_files(BatchBuilder& builder, const Files& files) const {
   for (const auto& [name, remote] : confirmed_) {
     const auto has_same_name = [&name = name](const auto& file) { return file.first == name; };
     if (std::any_of(files.begin(), files.end(), has_same_name)) continue;
@@ -109,7 +109,7 @@ void JournalMirror::remove_deleted_files(BatchBuilder& builder, const Files& fil
 /// Returns the last sequence number that recovery would reach from these files. Recovery starts at
 /// the newest complete checkpoint, or at a segment that starts from an empty store, and stops at
 /// the first gap.
-Seq JournalMirror::recoverable_seq(const RemoteFiles& remote_files) {
+Seq UploadPlanner::recoverable_seq(const RemoteFiles& remote_files) {
   Seq seq = 0;
   for (const auto& [name, remote] : remote_files) {  // checkpoint names sort before segment names
     if (const auto checkpoint_seq = store::parse_checkpoint_name(name)) {
@@ -128,7 +128,7 @@ Seq JournalMirror::recoverable_seq(const RemoteFiles& remote_files) {
 ///
 /// A complete checkpoint is never deleted here. The daemon may rewrite it under the same name, but
 /// the state at a given sequence number is always the same.
-bool JournalMirror::remove_if_replaced(BatchBuilder& builder, const std::string& name,
+bool UploadPlanner::remove_if_replaced(BatchBuilder& builder, const std::string& name,
                                        const JournalFile& file) const {
   const auto remote = builder.remote_after.find(name);
   if (remote == builder.remote_after.end() || remote->second.identity == file.identity)
@@ -143,7 +143,7 @@ bool JournalMirror::remove_if_replaced(BatchBuilder& builder, const std::string&
   return true;
 }
 
-Result<void> JournalMirror::add_records(BatchBuilder& builder, const std::string& name,
+Result<void> UploadPlanner::add_records(BatchBuilder& builder, const std::string& name,
                                         JournalFile& file) const {
   if (remove_if_replaced(builder, name, file) || file.bytes == 0) return {};
   RemoteFile& remote = builder.remote_after[name];
@@ -165,7 +165,7 @@ Result<void> JournalMirror::add_records(BatchBuilder& builder, const std::string
   return remote.records.advance(*file.file, std::min(remote.end, file.bytes));
 }
 
-Result<void> JournalMirror::add_checkpoint(BatchBuilder& builder, const std::string& name,
+Result<void> UploadPlanner::add_checkpoint(BatchBuilder& builder, const std::string& name,
                                            JournalFile& file, bool& can_add_chunk) const {
   if (remove_if_replaced(builder, name, file) || file.bytes == 0) return {};
   const auto [found, inserted] =
@@ -181,7 +181,7 @@ Result<void> JournalMirror::add_checkpoint(BatchBuilder& builder, const std::str
   return {};
 }
 
-Result<void> JournalMirror::add_chunk(BatchBuilder& builder, const std::string& name,
+Result<void> UploadPlanner::add_chunk(BatchBuilder& builder, const std::string& name,
                                       JournalFile& file, std::uint64_t from,
                                       std::uint64_t to) const {
   Transaction::Put put{prefix_ + format_chunk_name({name, from}), {}};

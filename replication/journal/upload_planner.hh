@@ -1,4 +1,4 @@
-// Mirrors a journal directory to etcd. JournalMirror compares the local files with the chunks that
+// Plans the upload of a journal. UploadPlanner compares the local files with the chunks that
 // etcd already holds and computes the changes for the next transaction. It does no network I/O.
 #pragma once
 
@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "replication/etcd/etcd.hh"
-#include "replication/mirror/journal_chunks.hh"
+#include "replication/journal/journal_chunks.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {
@@ -34,13 +34,13 @@ struct Batch {
 ///   uploaded.
 ///
 /// Not thread-safe.
-class JournalMirror {
+class UploadPlanner {
  public:
   /// `prefix` is the etcd key prefix of the journal, including the trailing slash. `env` must
   /// outlive this object.
-  JournalMirror(Env& env, std::string directory, std::string prefix);
+  UploadPlanner(Env& env, std::string directory, std::string prefix);
 
-  /// Resumes from the chunks that an earlier JournalMirror uploaded from the same directory. Call
+  /// Resumes from the chunks that an earlier UploadPlanner uploaded from the same directory. Call
   /// this before the first next(). Fails if a key is not a valid chunk name.
   [[nodiscard]] Result<void> resume_from(const std::vector<KeyValue>& keys);
   /// Resumes from the chunks that the directory has just been restored from.

@@ -1,4 +1,4 @@
-#include "replication/mirror/journal_restorer.hh"
+#include "replication/journal/journal_restorer.hh"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-#include "replication/mirror/journal_chunks.hh"
+#include "replication/journal/journal_chunks.hh"
 
 #include <fmt/format.h>
 

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "replication/etcd/etcd.hh"
-#include "replication/mirror/journal_chunks.hh"
+#include "replication/journal/journal_chunks.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {

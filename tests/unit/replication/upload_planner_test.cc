@@ -1,14 +1,14 @@
-// Tests JournalMirror and JournalRestorer. However the journal directory changes, etcd must hold a
+// Tests UploadPlanner and JournalRestorer. However the journal directory changes, etcd must hold a
 // valid journal after every transaction, and that journal must contain all records that the mirror
 // reports as replicated.
-#include "replication/mirror/journal_mirror.hh"
+#include "replication/journal/upload_planner.hh"
 
 #include <gmock/gmock.h>
 
 #include <optional>
 #include <random>
 
-#include "replication/mirror/journal_restorer.hh"
+#include "replication/journal/journal_restorer.hh"
 #include "tests/support/replication/fake_etcd.hh"
 #include "tests/support/replication/journal_builder.hh"
 #include "tests/support/store/fault_env.hh"
@@ -17,12 +17,12 @@ namespace vxs::test {
 namespace {
 
 using replication::Batch;
-using replication::JournalMirror;
 using replication::JournalRestorer;
+using replication::UploadPlanner;
 
 constexpr const char* kPrefix = "/j/";
 
-class JournalMirrorTest : public testing::Test {
+class UploadPlannerTest : public testing::Test {
  protected:
   // Commits one batch. Returns false if there was nothing to upload.
   bool step() {
@@ -67,10 +67,10 @@ class JournalMirrorTest : public testing::Test {
   store::test::FaultEnv env_;
   FakeEtcd etcd_;
   JournalBuilder journal_{env_, "/d"};
-  std::optional<JournalMirror> mirror_{std::in_place, env_, "/d", kPrefix};
+  std::optional<UploadPlanner> mirror_{std::in_place, env_, "/d", kPrefix};
 };
 
-TEST_F(JournalMirrorTest, RestoredFilesMatchOriginals) {
+TEST_F(UploadPlannerTest, RestoredFilesMatchOriginals) {
   journal_.begin_segment(1, 11);
   for (Seq seq = 1; seq <= 100; ++seq) {
     journal_.append(seq, std::string(seq * 20, 'a'));
@@ -87,13 +87,13 @@ TEST_F(JournalMirrorTest, RestoredFilesMatchOriginals) {
             content("/d/" + store::checkpoint_name(50)));
 }
 
-TEST_F(JournalMirrorTest, SkipsPreallocatedSegment) {
+TEST_F(UploadPlannerTest, SkipsPreallocatedSegment) {
   journal_.begin_segment(1, 11);
   upload_all();
   EXPECT_TRUE(etcd_.keys().empty());
 }
 
-TEST_F(JournalMirrorTest, UploadsRecordsAheadOfIncompleteCheckpoint) {
+TEST_F(UploadPlannerTest, UploadsRecordsAheadOfIncompleteCheckpoint) {
   journal_.begin_segment(1, 11);
   journal_.append(1, "x");
   journal_.checkpoint(1, 5, std::string(1'000'000, 'c'));
@@ -109,7 +109,7 @@ TEST_F(JournalMirrorTest, UploadsRecordsAheadOfIncompleteCheckpoint) {
   EXPECT_EQ(restore_journal().files, 2u);
 }
 
-TEST_F(JournalMirrorTest, LargeRecordCountsOnlyWhenFullyUploaded) {
+TEST_F(UploadPlannerTest, LargeRecordCountsOnlyWhenFullyUploaded) {
   journal_.begin_segment(1, 11);
   journal_.append(1, "x");
   journal_.append(2, std::string(1'000'000, 'y'));
@@ -125,7 +125,7 @@ TEST_F(JournalMirrorTest, LargeRecordCountsOnlyWhenFullyUploaded) {
   EXPECT_EQ(restore_journal().seq, 2u);
 }
 
-TEST_F(JournalMirrorTest, DeletesSegmentOnlyAfterCheckpointIsUploaded) {
+TEST_F(UploadPlannerTest, DeletesSegmentOnlyAfterCheckpointIsUploaded) {
   journal_.begin_segment(1, 11);
   journal_.append(1, std::string(100'000, 'x'));
   upload_all();
@@ -142,7 +142,7 @@ TEST_F(JournalMirrorTest, DeletesSegmentOnlyAfterCheckpointIsUploaded) {
   EXPECT_EQ(restore_journal().files, 2u);
 }
 
-TEST_F(JournalMirrorTest, RewrittenCheckpointDoesNotReplaceCompleteUpload) {
+TEST_F(UploadPlannerTest, RewrittenCheckpointDoesNotReplaceCompleteUpload) {
   journal_.checkpoint(7, 5, std::string(100'000, 'c'));
   upload_all();
   EXPECT_EQ(mirror_->seq(), 7u);
@@ -158,7 +158,7 @@ TEST_F(JournalMirrorTest, RewrittenCheckpointDoesNotReplaceCompleteUpload) {
   EXPECT_EQ(content("/r/" + store::checkpoint_name(9)), content("/d/" + store::checkpoint_name(9)));
 }
 
-TEST_F(JournalMirrorTest, NewMirrorResumesFromUploadedChunks) {
+TEST_F(UploadPlannerTest, NewMirrorResumesFromUploadedChunks) {
   journal_.begin_segment(1, 11);
   for (Seq seq = 1; seq <= 50; ++seq) {
     journal_.append(seq, std::string(5'000, 'a'));
@@ -180,7 +180,7 @@ TEST_F(JournalMirrorTest, NewMirrorResumesFromUploadedChunks) {
   EXPECT_EQ(restore_journal().files, 2u);
 }
 
-TEST_F(JournalMirrorTest, RestoreRejectsUnknownKeysAndMissingChunks) {
+TEST_F(UploadPlannerTest, RestoreRejectsUnknownKeysAndMissingChunks) {
   etcd_.keys()["/j/segment-0000000001/x"] = {"/j/segment-0000000001/x", "v", 1};
   JournalRestorer restorer(env_, "/r", kPrefix);
   EXPECT_FALSE(restorer.add_page(*etcd_.read(restorer.next())).has_value());
@@ -197,7 +197,7 @@ TEST_F(JournalMirrorTest, RestoreRejectsUnknownKeysAndMissingChunks) {
 // Applies all of the daemon's journal operations in random order and restarts the mirror at random
 // points. After every transaction, a restore must yield the records that the mirror reports as
 // replicated.
-TEST_F(JournalMirrorTest, RestoreFindsReplicatedRecordsAfterRandomOperations) {
+TEST_F(UploadPlannerTest, RestoreFindsReplicatedRecordsAfterRandomOperations) {
   for (std::uint32_t seed = 0; seed < 30; ++seed) {
     SCOPED_TRACE(seed);
     std::mt19937 random(seed);
