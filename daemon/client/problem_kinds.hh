@@ -62,6 +62,7 @@ inline constexpr std::array kProblemKinds{
     ProblemKind{"pool-check-failed", Severity::kWarning},
     ProblemKind{"pool-host-down", Severity::kWarning},
     ProblemKind{"pool-misconfigured", Severity::kWarning},
+    ProblemKind{"copy-stale", Severity::kWarning},
     ProblemKind{"lock-mismatch", Severity::kWarning},
     ProblemKind{"migration-unfinished", Severity::kWarning},
     ProblemKind{"certificate-expiring", Severity::kWarning},

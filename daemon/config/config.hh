@@ -122,7 +122,7 @@ struct Config {
   /// in [replication], and only vxenstored-replicate and vxs use it.
   bool share_history = true;
   /// The directory for the copies of other hosts' histories.
-  std::string copies_dir = "/var/lib/vxenstored-copies";
+  std::string copies_dir;
   /// Maximum total size of those copies, with the same meaning as `history_max_size`.
   KeepFree copies_max_size{.percent = 20, .mib = 32768};
   /// Describes the first unknown key in [replication] or [ha-store], which stops

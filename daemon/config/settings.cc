@@ -26,8 +26,9 @@ std::string absolute(const std::string& path, const std::string& base) {
 
 /// Resolves the relative paths in `config` against `base`.
 void make_absolute(Config& config, const std::string& base) {
-  for (std::string* const path : {&config.run_dir, &config.socket_path, &config.pid_file,
-                                  &config.state_dir, &config.journal_dir, &config.log_dir}) {
+  for (std::string* const path :
+       {&config.run_dir, &config.socket_path, &config.pid_file, &config.state_dir,
+        &config.journal_dir, &config.log_dir, &config.copies_dir}) {
     if (!path->empty()) *path = absolute(*path, base);
   }
 }
@@ -42,6 +43,7 @@ void set_default_paths(const Environment& environment, Config& config) {
   const std::string rundir = absolute(variable, environment.working_directory);
   const bool is_private = !variable.empty() && !is_xen_run_directory(rundir);
   set_if_empty(config.state_dir, is_private ? rundir + "/state" : "/var/lib/vxenstored");
+  set_if_empty(config.copies_dir, is_private ? rundir + "/copies" : "/var/lib/vxenstored-copies");
   set_if_empty(config.journal_dir, config.runtime_dir() + "/journal");
   set_if_empty(config.log_dir, "/var/lib/xen/xenstore");
   // Unlike the other paths, a relative trace file is resolved against the log directory (I12).
