@@ -1,21 +1,26 @@
 #include "replication/locks/disk_identity.hh"
 
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <chrono>
+#include <csignal>
 #include <cstdint>
 #include <filesystem>
-#include <functional>
+#include <map>
 #include <set>
 #include <string_view>
 
 #include "replication/locks/mount_table.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
+#include "store/base/subprocess.hh"
 #include "store/base/text.hh"
 #include "store/xen/device.hh"
 
@@ -23,6 +28,9 @@ namespace vxs::replication {
 namespace {
 
 constexpr std::size_t kMaxLocationBytes = 200;
+/// How long to wait for other file servers while the disk has no name, and once it has one. A
+/// second name only reveals a mistake in the configuration.
+constexpr std::chrono::milliseconds kFirstNameTimeout{5000}, kSecondNameTimeout{300};
 
 bool is_identity_text(std::string_view text) {
   return !text.empty() && text.size() <= 128 &&
@@ -83,18 +91,82 @@ std::optional<std::string> hardware_identity(const std::string& sysfs_dir) {
   return wwid_identity(read_attribute(sysfs_dir + "/wwid"));
 }
 
-/// Finds the one link in `names_dir` for which `is_disk` is true. `path` is for messages.
-Result<std::string> named_identity(const std::string& path, const std::string& names_dir,
-                                   const std::function<bool(const std::string&)>& is_disk) {
-  std::set<std::string> names;
+using NameLinks = std::vector<std::filesystem::path>;
+
+Result<NameLinks> list_name_links(const std::string& names_dir) {
+  NameLinks links;
   std::error_code error;
   for (std::filesystem::directory_iterator entry(names_dir, error), end; !error && entry != end;
        entry.increment(error)) {
-    if (is_disk(entry->path())) names.insert(entry->path().filename().string());
+    links.push_back(entry->path());
   }
   if (error && error != std::errc::no_such_file_or_directory) {
     return os_error("cannot read", names_dir, error.value());
   }
+  return links;
+}
+
+/// Follows links to one file server in a child process. A thread would not do, because a process
+/// cannot exit while one of its threads is in an uninterruptible wait.
+Result<Subprocess> start_server_probe(const NameLinks& links) {
+  const Descriptor null(::open("/dev/null", O_WRONLY | O_CLOEXEC));
+  if (!null) return os_error("cannot open", "/dev/null", errno);
+  Subprocess::Options options{
+      .arguments = {"stat", "-L", "-c", "%i%s", "--"},
+      .descriptors = {{STDOUT_FILENO, null.get()}, {STDERR_FILENO, null.get()}}};
+  options.arguments.insert(options.arguments.end(), links.begin(), links.end());
+  return Subprocess::start(options);
+}
+
+/// Returns those of `links` that lead to `disk`. A link to another file server can still do so,
+/// through a symbolic link on that server.
+Result<NameLinks> find_links_to(const struct stat& disk, const NameLinks& links,
+                                const MountTable& mounts) {
+  NameLinks found;
+  const auto compare = [&](const std::filesystem::path& link) {
+    struct stat named {};
+    if (::stat(link.c_str(), &named) == 0 && is_same_disk(disk, named)) found.push_back(link);
+  };
+  std::map<std::string, NameLinks> remote;  // by mount point
+  for (const std::filesystem::path& link : links) {
+    std::error_code ignored;
+    const MountEntry* const mount =
+        mounts.find(mounts.resolve(std::filesystem::absolute(link, ignored)));
+    if (mount == nullptr || (mounts.may_access(mount) && mount->type != "autofs")) {
+      compare(link);
+    } else {
+      remote[mount->point].push_back(link);
+    }
+  }
+  std::map<std::string, Subprocess> probes;
+  for (const auto& [point, group] : remote) {
+    Subprocess probe = VXS_TRY(start_server_probe(group));
+    probes.emplace(point, std::move(probe));
+  }
+  const auto start = std::chrono::steady_clock::now();
+  while (!probes.empty() && std::chrono::steady_clock::now() - start <
+                                (found.empty() ? kFirstNameTimeout : kSecondNameTimeout)) {
+    for (auto probe = probes.begin(); probe != probes.end();) {
+      const bool has_responded = probe->second.wait_for(std::chrono::milliseconds(5)).has_value();
+      if (has_responded) std::ranges::for_each(remote[probe->first], compare);
+      probe = has_responded ? probes.erase(probe) : std::next(probe);
+    }
+  }
+  for (auto& [point, probe] : probes) {
+    probe.signal(SIGKILL);
+    (void)std::move(probe).release();
+  }
+  if (!found.empty() || probes.empty()) return found;
+  return not_found(
+      fmt::format("it has no name, unless one leads through {}, which does not respond",
+                  probes.begin()->first));
+}
+
+/// Returns the identity of the disk to which `links` lead. The other arguments are for messages.
+Result<std::string> named_identity(const std::string& path, const std::string& names_dir,
+                                   const NameLinks& links) {
+  std::set<std::string> names;
+  for (const std::filesystem::path& link : links) names.insert(link.filename().string());
   if (names.empty()) {
     return not_found(fmt::format("cannot identify disk {}: it has no WWID, LV UUID or name", path),
                      fmt::format("give it the same name on every host with 'ln -s {} {}/NAME'",
@@ -165,10 +237,12 @@ std::optional<std::string> identity_or_location(const DiskNodes& disk, const std
   if (disk.is_in_driver_domain) return fmt::format("path:{}", target);
   const MountTable mounts(root);
   const std::string path = mounts.resolve(target);
-  const auto name = named_identity(
-      path, root + "/etc/vxenstored/disks",
-      [&](const std::string& link) { return mounts.resolve(link.substr(root.size())) == path; });
-  if (name) return *name;
+  const std::string names_dir = root + "/etc/vxenstored/disks";
+  NameLinks links = list_name_links(names_dir).value_or(NameLinks{});
+  std::erase_if(links, [&](const std::filesystem::path& link) {
+    return mounts.resolve(link.string().substr(root.size())) != path;
+  });
+  if (const auto name = named_identity(path, names_dir, links)) return *name;
   return location ? location : file_location(root, mounts.find(path), path);
 }
 
@@ -182,10 +256,15 @@ Result<std::string> identify_disk(const std::string& path, const std::string& na
         fmt::format("/sys/dev/block/{}:{}", major(disk.st_rdev), minor(disk.st_rdev)));
     if (identity) return *identity;
   }
-  return named_identity(path, names_dir, [&disk](const std::string& link) {
-    struct stat named {};
-    return ::stat(link.c_str(), &named) == 0 && is_same_disk(disk, named);
-  });
+  const NameLinks links = VXS_TRY(list_name_links(names_dir));
+  MountTable mounts("");
+  for (const std::string& needed : {path, names_dir, std::string("/dev")}) {
+    std::error_code ignored;
+    mounts.allow(std::filesystem::canonical(needed, ignored));
+  }
+  const Result<NameLinks> found = find_links_to(disk, links, mounts);
+  if (!found) return with_context("cannot identify disk " + path, found.error());
+  return named_identity(path, names_dir, *found);
 }
 
 std::optional<std::string> disk_identity(const DiskNodes& disk, const std::string& root) {

@@ -14,6 +14,8 @@ namespace vxs::replication {
 
 /// Returns the identity of the block device or file at `path`, with the names in `names_dir`. It
 /// consists of letters, digits, '-' and '_'. Fails if the disk has no identity, or several names.
+/// Blocks only on the disk's own file server: the names that lead to another one are skipped if
+/// that server does not respond.
 [[nodiscard]] Result<std::string> identify_disk(const std::string& path,
                                                 const std::string& names_dir);
 

@@ -56,6 +56,17 @@ const MountEntry* MountTable::find(const std::string& path) const {
   return found;
 }
 
+void MountTable::allow(const std::string& path) {
+  for (const MountEntry& mount : mounts_) {
+    if (mount.point == "/" || protocol::is_within(path, mount.point))
+      allowed_devices_.insert(mount.device);
+  }
+}
+
+bool MountTable::may_access(const MountEntry* mount) const {
+  return mount != nullptr && (mount->is_local() || allowed_devices_.contains(mount->device));
+}
+
 std::string MountTable::resolve(std::filesystem::path path) const {
   for (int links = 0; links < kMaxSymlinks; ++links) {
     std::filesystem::path resolved;
@@ -64,8 +75,7 @@ std::string MountTable::resolve(std::filesystem::path path) const {
       resolved /= component;
       if (!is_searching) continue;
       resolved = resolved.lexically_normal();
-      const MountEntry* const mount = find(resolved);
-      is_searching = mount != nullptr && mount->is_local();
+      is_searching = may_access(find(resolved));
       if (!is_searching) continue;
       std::error_code error;
       const auto target = std::filesystem::read_symlink(root_ + resolved.string(), error);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <filesystem>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -23,12 +24,17 @@ class MountTable {
 
   /// Returns the mount that contains the absolute `path`, or nullptr if the table is unreadable.
   [[nodiscard]] const MountEntry* find(const std::string& path) const;
-  /// Normalises `path`, and resolves those of its symbolic links that are on local file systems.
+  /// Allows access to the file systems along `path`, on which the caller depends anyway.
+  void allow(const std::string& path);
+  /// Returns whether `mount`, which may be null, is local or has been allowed.
+  [[nodiscard]] bool may_access(const MountEntry* mount) const;
+  /// Normalises `path`, and resolves those of its symbolic links that may be accessed.
   [[nodiscard]] std::string resolve(std::filesystem::path path) const;
 
  private:
   std::string root_;
   std::vector<MountEntry> mounts_;
+  std::set<std::string> allowed_devices_;
 };
 
 }  // namespace vxs::replication
