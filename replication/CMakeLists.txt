@@ -26,6 +26,7 @@ vxs_library(vxs_replication
     locks/lock_store.cc
     locks/mount_table.cc
     locks/release.cc
+    locks/release_list.cc
     proxy/proxy.cc
     proxy/proxy_session.cc
     vms/domain_monitor.cc

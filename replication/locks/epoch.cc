@@ -88,6 +88,14 @@ std::optional<Observation> parse_observation(std::string_view line) {
   return observation;
 }
 
+bool has_rejoined(const Epoch& stored, const Observation& current, const Observation& last,
+                  std::int64_t added_at) {
+  if (last.epoch_number == 0 || current.sequence != 0) return false;
+  if (current.cluster.id == last.cluster.id) return added_at > last.revision;
+  // The revisions of two clusters are not comparable, but this one has recovered without the host.
+  return stored.is_open() && stored.cluster.id == current.cluster.id;
+}
+
 Epoch check_epoch(const Epoch& stored, const Observation& current, const Observation& last) {
   Epoch epoch = stored;
   epoch.cluster = current.cluster;
@@ -114,8 +122,9 @@ Error blocked_error(const Epoch& epoch, const std::set<std::string>& members) {
       .message = fmt::format("new disk locks are blocked because {}: waiting for the locks of {}",
                              epoch.blocked_by, fmt::join(hosts, ", ")),
       .hint =
-          "start vxenstored-replicate.service there, or run 'vxs pool release HOST' for a host "
-          "that is dead"};
+          "start vxenstored-replicate.service there. After a restore, repeat 'vxs pool add NAME "
+          "ADDRESS' and 'vxs pool join' for a host that is running. Run 'vxs pool release HOST' "
+          "for a host that is dead"};
 }
 
 }  // namespace vxs::replication

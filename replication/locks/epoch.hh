@@ -60,6 +60,11 @@ struct Observation {
 [[nodiscard]] std::string format_observation(const Observation& observation);
 [[nodiscard]] std::optional<Observation> parse_observation(std::string_view line);
 
+/// Returns whether the host was removed after `last`, and added again at the revision `added_at`.
+/// The removal has deleted its heartbeats, so `last` is then no evidence of a restore.
+[[nodiscard]] bool has_rejoined(const Epoch& stored, const Observation& current,
+                                const Observation& last, std::int64_t added_at);
+
 /// Returns the epoch that etcd should have instead of `stored`: a new, blocked one if locks may
 /// have been lost, and otherwise the same one with the current cluster.
 /// REQUIRES: `last` was loaded before `stored` and `current` were read.

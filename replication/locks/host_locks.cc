@@ -96,6 +96,11 @@ bool is_from_earlier_boot(const Holder& holder, const Machine& machine, const Lo
          local.boots.contains(holder.boot_id) && !holder.is_saved();
 }
 
+bool must_report(const Machine& machine, const LockView& view) {
+  return !view.epoch.is_open() &&
+         view.epoch.awaited(view.observation.members).contains(machine.host);
+}
+
 /// Marks this machine's saved holders and removes its obsolete ones. Without `view`, the holders of
 /// earlier boots remain. REQUIRES: `local` was loaded after `holders` was read.
 void tidy_holders(Holders& holders, const Machine& machine, const LocalLocks& local,
@@ -105,6 +110,11 @@ void tidy_holders(Holders& holders, const Machine& machine, const LocalLocks& lo
     // The other writer invalidates a saved image.
     if (const LocalLock* const lock = local.find(holder.id))
       return lock->is_saved() && is_contested;
+    // A backup may contain a saved lock that has since been used or released.
+    if (holder.is_saved() && holder.host == machine.host && view != nullptr &&
+        must_report(machine, *view)) {
+      return true;
+    }
     if (holder.boot_id == machine.boot_id) return holder.id.starts_with(local.id_prefix);
     return is_from_earlier_boot(holder, machine, local) && view != nullptr &&
            view->find_report(holder.boot_id) == nullptr;
@@ -136,7 +146,10 @@ tl::unexpected<Error> conflict_error(const std::string& disk, const Holders& hol
     if (other.state == Holder::State::kIncoming && other != conflict)
       text += ", and " + describe_holder(other);
   }
-  if (!conflict.is_saved()) return rejected(text);
+  if (!conflict.is_saved() && holders.size() > 1) return rejected(text);
+  if (!conflict.is_saved()) {
+    return rejected(text, fmt::format("if {0} is dead, run 'vxs pool release {0}'", conflict.host));
+  }
   return rejected(
       text, fmt::format(
                 "run 'xl restore' there, or give up the image with 'vxs pool release {} --disk {}'",
@@ -290,7 +303,7 @@ Result<void> HostLocks::detach(const Detachment& detachment, std::chrono::millis
 }
 
 Result<LockView> HostLocks::checked_view() {
-  const LocalLocks local = VXS_TRY(update_local_locks(machine_));
+  LocalLocks local = VXS_TRY(update_local_locks(machine_));
   Result<LockView> view = read_lock_view(etcd_, machine_.host);
   if (!view) {
     watches_.clear();
@@ -299,6 +312,13 @@ Result<LockView> HostLocks::checked_view() {
   // An epoch would not wait for this host's locks.
   if (!view->observation.members.contains(machine_.host))
     return rejected(not_a_member(machine_.host));
+  if (has_rejoined(view->epoch, view->observation, local.last_seen, view->added_at)) {
+    VXS_TRY(update_local_locks(machine_, [&local](LocalLocks& record) {
+      if (record.last_seen == local.last_seen) record.last_seen = {};
+    }));
+    local.last_seen = {};
+    scan_.reset();
+  }
   VXS_TRY(write_epoch(etcd_, *view, check_epoch(view->epoch, view->observation, local.last_seen)));
   return view;
 }
@@ -308,10 +328,13 @@ Result<LockView> HostLocks::check_ready() {
   const LocalLocks local = VXS_TRY(update_local_locks(machine_));
   const bool is_only_boot =
       view.reports.size() == 1 && view.reports.front().boot_id == machine_.boot_id;
-  if (!view.epoch.is_open() || local.epoch_id != view.epoch.id || !is_only_boot) {
+  if (!view.epoch.is_open() || local.epoch_id != view.epoch.id || !is_only_boot ||
+      local.releases != view.releases) {
     // The host's service normally does this, but a start must not depend on it.
     VXS_TRY(sync({}));
     view = VXS_TRY(checked_view());
+    // Another host may have brought back a release, and opened the epoch, since that sync.
+    if (view.epoch.is_open() && local.releases != view.releases) VXS_TRY(sync({}));
   }
   if (!view.epoch.is_open())
     return tl::unexpected(blocked_error(view.epoch, view.observation.members));
@@ -339,6 +362,14 @@ Result<LockSyncResult> HostLocks::try_sync() {
   VXS_TRY(watch_other_boots(view, result));
   const LocalLocks local = VXS_TRY(update_local_locks(
       machine_, [&view](LocalLocks& record) { record.epoch_id = view.epoch.id; }));
+  VXS_TRY(publish_releases(etcd_, view, local.releases));
+  for (const ForcedRelease& release : view.releases) {
+    if (release.host != machine_.host || local.releases.contains(release)) continue;
+    scan_.reset();
+    // Otherwise, the locks in etcd show the effect of the release.
+    if (release.epoch_id != view.epoch.id || must_report(machine_, view))
+      VXS_TRY(repeat_release(release, view));
+  }
   if (!scan_ || scan_->epoch_id != view.epoch.id || scan_->version != local.version ||
       !scan_->problems.empty() ||
       std::chrono::steady_clock::now() - scan_->time >= interval_ * kIntervalsPerScan) {
@@ -351,8 +382,10 @@ Result<LockSyncResult> HostLocks::try_sync() {
 
   view.observation.sequence = std::max(view.observation.sequence, local.last_seen.sequence) + 1;
   VXS_TRY(send_heartbeat(view, local.warning));
-  const LocalLocks updated = VXS_TRY(update_local_locks(
-      machine_, [&view](LocalLocks& record) { remember_observation(record, view.observation); }));
+  const LocalLocks updated = VXS_TRY(update_local_locks(machine_, [&view](LocalLocks& record) {
+    remember_observation(record, view.observation);
+    record.releases = merge_releases(record.releases, view.releases);
+  }));
   if (!updated.warning.empty()) result.problems.push_back(updated.warning);
   return result;
 }
@@ -383,6 +416,27 @@ Result<void> HostLocks::watch_other_boots(LockView& view, LockSyncResult& result
   return {};
 }
 
+Result<void> HostLocks::repeat_release(const ForcedRelease& release, const LockView& view) {
+  VXS_TRY(update_local_locks(machine_, [&release](LocalLocks& local) {
+    std::erase_if(local.locks, [&release](const LocalLock& lock) {
+      return lock.is_saved() && release.covers(lock.disk);
+    });
+  }));
+  const auto is_ended = [this](const Holder& holder) {
+    return holder.is_saved() && holder.host == machine_.host;
+  };
+  const auto remove = [&is_ended](Holders& holders) -> Result<void> {
+    std::erase_if(holders, is_ended);
+    return {};
+  };
+  const LockTable table = VXS_TRY(read_lock_table(etcd_));
+  for (const auto& [disk, holders] : table) {
+    if (holders && release.covers(disk) && std::ranges::any_of(*holders, is_ended))
+      VXS_TRY(update_lock(etcd_, disk, {view.epoch_guard}, remove));
+  }
+  return {};
+}
+
 Result<HostLocks::Scan> HostLocks::scan(const LockView& view) {
   const LockTable table = VXS_TRY(read_lock_table(etcd_));
   const LocalLocks local = VXS_TRY(update_local_locks(machine_));
@@ -406,8 +460,7 @@ Result<Holders> HostLocks::sync_disk(const std::string& disk, const LockView& vi
   const LocalLocks before = VXS_TRY(update_local_locks(machine_));
   // If etcd has lost none of this host's writes, a missing saved lock was released deliberately.
   const bool reinstates_saved =
-      view.observation.is_behind(before.last_seen) &&
-      view.epoch.awaited(view.observation.members).contains(machine_.host);
+      view.observation.is_behind(before.last_seen) && must_report(machine_, view);
   Holders result;
   VXS_TRY(update_lock(etcd_, disk, {view.epoch_guard}, [&](Holders& holders) -> Result<void> {
     const LocalLocks local = VXS_TRY(update_local_locks(machine_));

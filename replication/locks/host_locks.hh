@@ -87,6 +87,8 @@ class HostLocks {
   Result<LockSyncResult> try_sync();
   /// Deletes the reports of silent boots, from etcd and from `view`.
   Result<void> watch_other_boots(LockView& view, LockSyncResult& result);
+  /// Ends this host's saved locks that `release` has ended before etcd was restored.
+  Result<void> repeat_release(const ForcedRelease& release, const LockView& view);
   Result<Scan> scan(const LockView& view);
   /// Makes one lock match the local record, and returns its holders.
   Result<Holders> sync_disk(const std::string& disk, const LockView& view);

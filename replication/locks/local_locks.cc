@@ -91,13 +91,9 @@ Result<Descriptor> write_at_start(const std::string& path, const std::string& te
   return file;
 }
 
-/// Durably replaces the file `saved`, unless `before` is up to date.
-Result<void> write_saved_locks(const Machine& machine, LocalLocks local, const LockFile& before) {
-  std::erase_if(local.locks, [](const LocalLock& lock) { return !lock.is_saved(); });
-  local.version = 0;
-  const std::string text = format_lock_file(local, machine.hardware_id);
-  if (text == before.text) return {};
-  const std::string path = machine.state_dir + "/saved", temporary = path + ".tmp";
+/// Durably replaces a file in the state directory.
+Result<void> write_state_file(const Machine& machine, const char* name, const std::string& text) {
+  const std::string path = machine.state_dir + '/' + name, temporary = path + ".tmp";
   const Descriptor file = VXS_TRY(write_at_start(temporary, text, O_TRUNC));
   const Descriptor directory(::open(machine.state_dir.c_str(), O_RDONLY | O_CLOEXEC));
   if (!directory || ::fsync(file.get()) != 0 || std::rename(temporary.c_str(), path.c_str()) != 0 ||
@@ -105,6 +101,15 @@ Result<void> write_saved_locks(const Machine& machine, LocalLocks local, const L
     return os_error("cannot write", path, errno);
   }
   return {};
+}
+
+/// Durably replaces the file `saved`, unless `before` is up to date.
+Result<void> write_saved_locks(const Machine& machine, LocalLocks local, const LockFile& before) {
+  std::erase_if(local.locks, [](const LocalLock& lock) { return !lock.is_saved(); });
+  local.version = 0;
+  const std::string text = format_lock_file(local, machine.hardware_id);
+  if (text == before.text) return {};
+  return write_state_file(machine, "saved", text);
 }
 
 void erase_unused(LocalLocks& local) {
@@ -149,6 +154,9 @@ Result<LocalLocks> update_lock_files(const Machine& machine,
   const Observation seen =
       parse_observation(seen_text.substr(0, seen_text.find('\n'))).value_or(Observation{});
   local.last_seen = seen;
+  const ReleaseList releases =
+      parse_releases(read_text(machine.state_dir + "/releases").value_or(""));
+  local.releases = releases;
 
   erase_unused(local);
   if (change) change(local);
@@ -165,9 +173,11 @@ Result<LocalLocks> update_lock_files(const Machine& machine,
     const auto written = write_at_start(seen_path, format_observation(local.last_seen) + '\n', 0);
     if (!written) local.warning = written.error().text();
   }
-  if (const auto written = write_saved_locks(machine, local, saved); !written) {
-    local.warning = written.error().text();
-  }
+  // A release must not be on disk while a saved lock that it has ended still is.
+  Result<void> stored = write_saved_locks(machine, local, saved);
+  if (stored && local.releases != releases)
+    stored = write_state_file(machine, "releases", format_releases(local.releases));
+  if (!stored) local.warning = stored.error().text();
   return local;
 }
 

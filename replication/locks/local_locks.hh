@@ -3,6 +3,7 @@
 //   RUN_DIR/attached         all locks; disappears when the host reboots
 //   STATE_DIR/saved          the machine's boots and the locks of its saved VMs
 //   STATE_DIR/last-seen      its latest observation of etcd
+//   STATE_DIR/releases       its copy of the pool's forced releases
 #pragma once
 
 #include <chrono>
@@ -14,6 +15,7 @@
 
 #include "replication/locks/disk_lock.hh"
 #include "replication/locks/epoch.hh"
+#include "replication/locks/release_list.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {
@@ -63,6 +65,7 @@ struct LocalLocks {
   std::vector<LocalLock> locks;
   std::uint64_t version = 0;  ///< counts the changes of `locks`
   Observation last_seen;
+  ReleaseList releases;  ///< `locks` already reflects those that name this host
   /// Why the state directory could not be updated. That does not fail the update, so that VMs can
   /// start and stop while the host's disk is full.
   std::string warning;

@@ -11,6 +11,8 @@
 namespace vxs::replication {
 namespace {
 
+constexpr const char* kReleasesKey = "/vxs/lock/releases";
+
 /// Returns the guard that holds while `key` is as in `page`, the reply to a read of that key.
 Guard guard_unchanged(const std::string& key, const Page& page) {
   if (page.keys.empty()) return {.key = key};
@@ -67,12 +69,14 @@ const LockReport* LockView::find_report(const std::string& boot_id) const {
 
 Result<LockView> read_lock_view(Etcd& etcd, const std::string& host) {
   const std::array requests{ReadRequest{.from = kEpochKey}, members_request(),
-                            lock_reports_request(host)};
+                            lock_reports_request(host), ReadRequest{.from = kReleasesKey}};
   const std::vector<Page> pages = VXS_TRY(etcd.read_batch(requests));
   const EtcdMembership cluster = VXS_TRY(etcd.membership());
   LockView view;
   view.epoch_guard = guard_unchanged(kEpochKey, pages.at(0));
   view.epoch = parse_epoch(view.epoch_guard.value).value_or(Epoch{});
+  view.releases_guard = guard_unchanged(kReleasesKey, pages.at(3));
+  view.releases = parse_releases(view.releases_guard.value);
   Observation& observation = view.observation;
   observation.epoch_number = view.epoch.number;
   observation.epoch_id = view.epoch.id;
@@ -81,7 +85,10 @@ Result<LockView> read_lock_view(Etcd& etcd, const std::string& host) {
   for (const EtcdMember& member : cluster.members) {
     if (!member.is_learner) observation.cluster.voters.insert(fmt::format("{:x}", member.id));
   }
-  for (const Member& member : parse_members(pages.at(1))) observation.members.insert(member.name);
+  for (const Member& member : parse_members(pages.at(1))) {
+    observation.members.insert(member.name);
+    if (member.name == host) view.added_at = member.revision;
+  }
   for (const KeyValue& entry : pages.at(2).keys) {
     if (auto report = parse_lock_report(entry)) {
       observation.sequence = std::max(observation.sequence, report->sequence);
@@ -100,6 +107,17 @@ Result<void> write_epoch(Etcd& etcd, LockView& view, const Epoch& epoch) {
   view.epoch = epoch;
   view.observation.epoch_number = epoch.number;
   view.observation.epoch_id = epoch.id;
+  return {};
+}
+
+Result<void> publish_releases(Etcd& etcd, LockView& view, const ReleaseList& releases) {
+  ReleaseList merged = merge_releases(view.releases, releases);
+  if (merged == view.releases) return {};
+  const std::string value = format_releases(merged);
+  const Transaction transaction{.guards = {view.releases_guard}, .puts = {{kReleasesKey, value}}};
+  view.releases_guard.revision = VXS_TRY(commit_or_fail(etcd, transaction));
+  view.releases_guard.value = value;
+  view.releases = std::move(merged);
   return {};
 }
 

@@ -15,6 +15,7 @@
 #include "replication/locks/disk_lock.hh"
 #include "replication/locks/epoch.hh"
 #include "replication/locks/heartbeat.hh"
+#include "replication/locks/release_list.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {
@@ -42,6 +43,9 @@ struct LockView {
   Guard epoch_guard;  ///< holds until the epoch's key changes
   std::vector<LockReport> reports;
   Observation observation;
+  std::int64_t added_at = 0;  ///< the revision of the host's member key
+  ReleaseList releases;
+  Guard releases_guard;
 
   /// Returns the report of a boot, or nullptr.
   [[nodiscard]] const LockReport* find_report(const std::string& boot_id) const;
@@ -50,6 +54,9 @@ struct LockView {
 [[nodiscard]] Result<LockView> read_lock_view(Etcd& etcd, const std::string& host);
 /// Replaces the epoch in etcd and in `view`, unless it is equal to `epoch` already.
 [[nodiscard]] Result<void> write_epoch(Etcd& etcd, LockView& view, const Epoch& epoch);
+/// Adds those of `releases` that are missing to the list in etcd and in `view`.
+[[nodiscard]] Result<void> publish_releases(Etcd& etcd, LockView& view,
+                                            const ReleaseList& releases);
 
 /// Commits `transaction` and returns its revision. The error code is EAGAIN if a guard has failed.
 [[nodiscard]] Result<std::int64_t> commit_or_fail(Etcd& etcd, const Transaction& transaction);

@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 #include <thread>
+#include <utility>
 
 namespace vxs::replication {
 namespace {
@@ -39,6 +40,7 @@ class HostRelease {
       if (!request_.on_released) continue;
       for (const Holder& holder : lock.second) request_.on_released(lock.first, holder);
     }
+    VXS_TRY(retry_for(request_.timeout, [this] { return add_to_list(); }));
     if (waiting_epoch_.empty()) return false;
     VXS_TRY(retry_for(request_.timeout, [this] { return declare_dead(); }));
     return true;
@@ -132,6 +134,28 @@ class HostRelease {
     });
   }
 
+  /// Makes the release outlast a restore of etcd. The caller may be the only survivor.
+  Result<void> add_to_list() {
+    LockView view = VXS_TRY(read_lock_view(etcd_, request_.host));
+    const LocalLocks updated = VXS_TRY(update_local_locks(caller_, [&](LocalLocks& local) {
+      if (std::exchange(is_listed_, true)) return;
+      for (const auto& [disk, holders] : locks_) {
+        for (const Holder& holder : holders) {
+          std::erase_if(local.locks, [&holder](const LocalLock& lock) {
+            return lock.is_saved() && lock.holder.id == holder.id;
+          });
+        }
+      }
+      const ReleaseList known = merge_releases(view.releases, local.releases);
+      local.releases.insert(
+          {.number = known.empty() ? 1 : known.rbegin()->number + 1,
+           .epoch_id = view.epoch.id,
+           .host = request_.host,
+           .disk = request_.disk.empty() ? ForcedRelease::kAllDisks : request_.disk});
+    }));
+    return publish_releases(etcd_, view, updated.releases);
+  }
+
   Result<void> declare_dead() {
     LockView view = VXS_TRY(read_lock_view(etcd_, request_.host));
     if (view.epoch.id != waiting_epoch_)
@@ -148,6 +172,7 @@ class HostRelease {
   std::set<std::string> writing_boots_;   ///< the boots of those that are not saved
   std::string waiting_epoch_;             ///< the ID of the epoch, if it waits for the host
   bool needs_dead_host_ = true;           ///< otherwise only `writing_boots_` must be silent
+  bool is_listed_ = false;                ///< the caller's record has this release
   std::chrono::milliseconds interval_ = kLockHeartbeatInterval;
   std::int64_t silent_until_ = 0;  ///< etcd's revision at the end of await_silence()
 };

@@ -1,0 +1,37 @@
+#include "replication/locks/release_list.hh"
+
+#include <fmt/format.h>
+
+#include "replication/locks/fields.hh"
+
+namespace vxs::replication {
+
+ReleaseList merge_releases(ReleaseList list, const ReleaseList& other) {
+  list.insert(other.begin(), other.end());
+  while (list.size() > kMaxListedReleases) list.erase(list.begin());
+  return list;
+}
+
+std::string format_releases(const ReleaseList& list) {
+  std::string text;
+  for (const ForcedRelease& release : list) {
+    text += fmt::format("number={} epoch={} host={} disk={}\n", release.number, release.epoch_id,
+                        release.host, release.disk);
+  }
+  return text;
+}
+
+ReleaseList parse_releases(std::string_view text) {
+  ReleaseList list;
+  for (const std::string_view line : split_lines(text)) {
+    FieldReader fields(line);
+    ForcedRelease release{.number = fields.number<std::uint64_t>("number"),
+                          .epoch_id = fields.word("epoch"),
+                          .host = fields.word("host"),
+                          .disk = fields.word("disk")};
+    if (fields.is_valid()) list.insert(std::move(release));
+  }
+  return list;
+}
+
+}  // namespace vxs::replication
