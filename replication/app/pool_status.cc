@@ -10,6 +10,7 @@
 #include "replication/app/commands.hh"
 #include "replication/app/pool_monitor.hh"
 #include "replication/app/stores.hh"
+#include "replication/health/host_checks.hh"
 #include "replication/health/pool_checks.hh"
 #include "store/base/json/json_line.hh"
 
@@ -43,7 +44,7 @@ std::vector<PoolStore> status_rows(const PoolSnapshot& snapshot) {
   return stores;
 }
 
-void print_row(const PoolStore& store) {
+void print_row(const PoolStore& store, const PoolLocks& locks) {
   if (!store.leader) {
     fmt::print(kRowFormat, store.name, "?", "unreadable", "?", store.vms.size(), "?", "?", "?");
     return fmt::print("\n");
@@ -52,7 +53,10 @@ void print_row(const PoolStore& store) {
   const bool has_stopped =
       leader.state == LeaderKey::State::kStopped || leader.state == LeaderKey::State::kResigned;
   std::string_view state = state_name(leader.state);
-  if (!store.is_reachable() && !has_stopped) state = "unreachable";
+  if (!store.is_reachable() && !has_stopped) {
+    state = locks.awaited.contains(leader.host) ? "unknown" : "unreachable";
+    if (is_running_apart(locks, store)) state = "not joined";
+  }
   if (!store.error.empty()) state = "unreadable";
   const auto age = store.heartbeat_age();
   const auto& [version, xenstore_down_since] = store.xenstore;
@@ -65,11 +69,12 @@ void print_row(const PoolStore& store) {
   fmt::print("\n");
 }
 
-void print_status(const std::vector<PoolStore>& stores, const client::PoolStatus& status) {
+void print_status(const PoolSnapshot& snapshot, const client::PoolStatus& status) {
+  const std::vector<PoolStore> stores = status_rows(snapshot);
   if (!stores.empty()) {
     fmt::print(kRowFormat, "STORE", "HOST", "STATE", "LAST SEEN", "VMS", "SEQ", "TERM", "VERSION");
     fmt::print("\n");
-    std::ranges::for_each(stores, print_row);
+    for (const PoolStore& store : stores) print_row(store, snapshot.contents->locks);
     fmt::print("\n");
   }
   fmt::print("{}\n", status.summary());
@@ -79,8 +84,8 @@ void print_status(const std::vector<PoolStore>& stores, const client::PoolStatus
   }
 }
 
-void print_status_json(const std::vector<PoolStore>& stores, const client::PoolStatus& status) {
-  for (const PoolStore& store : stores)
+void print_status_json(const PoolSnapshot& snapshot, const client::PoolStatus& status) {
+  for (const PoolStore& store : status_rows(snapshot))
     fmt::print("{}", json_line("pool_store", store_json(store)));
   for (const auto& [kind, message, advice] : status.problems) {
     fmt::print("{}", json_line("pool_problem", {{"problem", kind.name},
@@ -95,7 +100,7 @@ void print_status_json(const std::vector<PoolStore>& stores, const client::PoolS
 int run(Context& context, const StatusOptions& options) {
   PoolSnapshot snapshot;
   const client::PoolStatus status = check_until_settled(context, snapshot);
-  (options.json ? print_status_json : print_status)(status_rows(snapshot), status);
+  (options.json ? print_status_json : print_status)(snapshot, status);
   std::fflush(stdout);
   if (!snapshot.contents) return report_error(kExitUnavailable, snapshot.contents.error());
   const auto is_info = [](const auto& problem) {

@@ -1,5 +1,6 @@
 // `vxs pool vms` and `vxs pool watch`: list the VMs of all hosts.
 #include "replication/vms/pool_vms.hh"
+#include "replication/locks/lock_store.hh"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -33,6 +34,12 @@ Result<Hosts> read_hosts(Etcd& etcd, bool last_boot) {
   std::erase_if(hosts, [](const PoolStore& store) {
     return store.leader && !is_mirror(store.leader->state) && store.vms.empty();
   });
+  if (std::ranges::all_of(hosts, &PoolStore::is_reachable)) return hosts;
+  if (const auto view = read_lock_view(etcd, ""); view && view->epoch.number != 0) {
+    const auto awaited = view->epoch.awaited(view->observation.members);
+    for (PoolStore& host : hosts)
+      host.is_awaited = !host.is_reachable() && awaited.contains(host.name);
+  }
   return hosts;
 }
 
@@ -75,6 +82,7 @@ constexpr const char* kVmRowFormat = "{:<24} {:<36} {:<20} {:>5} {}{}\n";
 /// Returns the note at the end of each of the host's rows.
 std::string host_note(const PoolStore& host) {
   const std::int64_t age = host.heartbeat_age().value_or(0);
+  if (host.is_awaited) return "  host state unknown since etcd was restored";
   if (age > kUnreachableAfterSeconds) return "  host unreachable for " + format_age(age);
   if (!host.heartbeat_age()) return "  host state unknown";
   if (host.xenstore.unreachable_since.empty()) return {};
@@ -167,7 +175,13 @@ int run(Context& context, const VmsOptions& options) {
                             .value());
   }
   const int status = print_vms(*hosts, options);
-  if (const std::int64_t age = host->heartbeat_age().value_or(0); age > kUnreachableAfterSeconds) {
+  if (host->is_awaited) {
+    fmt::print(stderr,
+               "warning: {} has not joined again since etcd was restored, and may be running these "
+               "or other VMs\n",
+               host->name);
+  } else if (const std::int64_t age = host->heartbeat_age().value_or(0);
+             age > kUnreachableAfterSeconds) {
     fmt::print(stderr,
                "warning: {} has been unreachable for {}. Make sure it is powered off before you "
                "start its VMs on another host\n",

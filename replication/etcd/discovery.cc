@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <set>
 #include <utility>
 
@@ -10,6 +11,11 @@
 
 namespace vxs::replication {
 namespace {
+
+constexpr const char* kTwoClustersHint =
+    "on each machine that has not joined again since the pool was restored, run 'systemctl disable "
+    "--now vxenstored-etcd', and then repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' for "
+    "it. With your own etcd, stop the obsolete cluster, or correct 'etcd' in [replication]";
 
 std::string format_etcd_url(const EtcdUrl& url) {
   return (url.tls ? "https://" : "http://") + url.target;
@@ -21,6 +27,15 @@ std::vector<std::uint64_t> voting_member_ids(const EtcdMembership& membership) {
     if (!member.is_learner) ids.push_back(member.id);
   }
   return ids;
+}
+
+/// --force-new-cluster keeps the cluster's ID, but only one of its members.
+bool are_separate(const EtcdMembership& a, const EtcdMembership& b) {
+  if (is_same_cluster(a, b)) return false;
+  const auto is_shared = [voters = voting_member_ids(b)](std::uint64_t id) {
+    return std::ranges::count(voters, id) > 0;
+  };
+  return a.cluster != b.cluster || std::ranges::count_if(voting_member_ids(a), is_shared) <= 1;
 }
 
 std::string describe_views(const ClusterView& a, const ClusterView& b) {
@@ -77,7 +92,8 @@ Result<ClusterView> choose_cluster(std::span<const ClusterView> views, std::size
         fmt::format("cannot use etcd: the endpoints are not one cluster; {} is the only member of "
                     "its cluster, but {} endpoints are configured",
                     views.front().url.target, seeds),
-        "if the other members are gone for good, list only this one in 'etcd' in [replication]");
+        "repeat 'vxs pool add NAME ADDRESS' there and 'vxs pool join' here. With your own etcd, if "
+        "the other members are gone for good, list only this one in 'etcd' in [replication]");
   }
   const auto is_other = [&](const ClusterView& view) {
     return view.membership.cluster != previous_cluster;
@@ -87,7 +103,7 @@ Result<ClusterView> choose_cluster(std::span<const ClusterView> views, std::size
     if (view.membership.cluster == candidates.front().membership.cluster) continue;
     return rejected(fmt::format("cannot use etcd: the endpoints are not one cluster; {}",
                                 describe_views(candidates.front(), view)),
-                    "stop the obsolete cluster, or correct 'etcd' in [replication]");
+                    kTwoClustersHint);
   }
   return *std::ranges::max_element(candidates, {}, [&](const ClusterView& view) {
     std::set<std::uint64_t> supporters;
@@ -105,6 +121,29 @@ std::string describe_conflict(std::span<const ClusterView> views) {
     }
   }
   return {};
+}
+
+ClusterSurvey compare_clusters(std::span<const ClusterView> views, const EtcdMembership& in_use) {
+  ClusterSurvey survey;
+  std::vector<ClusterView> clusters;
+  for (const ClusterView& view : views) {
+    const auto is_separate = [&view](const ClusterView& other) {
+      return are_separate(view.membership, other.membership);
+    };
+    if (!std::ranges::all_of(clusters, is_separate)) continue;
+    clusters.push_back(view);
+    if (are_separate(view.membership, in_use))
+      survey.unused_urls.push_back(format_etcd_url(view.url));
+  }
+  if (clusters.size() < 2) return survey;
+  const bool has_one_id = clusters[0].membership.cluster == clusters[1].membership.cluster;
+  survey.conflict =
+      Error{.kind = has_one_id ? Error::Kind::kIo : Error::Kind::kRejected,
+            .code = EBUSY,
+            .message = "new disk locks are blocked because the endpoints are not one cluster; " +
+                       describe_views(clusters[0], clusters[1]),
+            .hint = kTwoClustersHint};
+  return survey;
 }
 
 std::vector<EtcdUrl> usable_urls(const EtcdMember& member, const EtcdUrl& known, bool insecure) {

@@ -49,6 +49,12 @@ struct ClusterView {
 /// Describes two views that contradict each other, or returns "" if there are none.
 [[nodiscard]] std::string describe_conflict(std::span<const ClusterView> views);
 
+/// Finds the separate clusters among `views`, and ignores a member that merely lags behind. The
+/// conflict is kRejected if the cluster IDs differ. Otherwise it is kIo with EBUSY, because a
+/// cluster that grows from one member briefly looks like two.
+[[nodiscard]] ClusterSurvey compare_clusters(std::span<const ClusterView> views,
+                                             const EtcdMembership& in_use);
+
 /// Returns the URLs of `member` that suit a client that reaches the cluster at `known`: those with
 /// the same scheme, and not the loopback addresses of another host.
 [[nodiscard]] std::vector<EtcdUrl> usable_urls(const EtcdMember& member, const EtcdUrl& known,

@@ -106,6 +106,12 @@ struct EtcdHealth {
   std::string cache_error{};  ///< why the discovered endpoints are not saved; empty if they are
 };
 
+/// The clusters that a host can reach.
+struct ClusterSurvey {
+  std::optional<Error> conflict{};         ///< set if there are several
+  std::vector<std::string> unused_urls{};  ///< one URL of each cluster that the client does not use
+};
+
 /// A connection to an etcd cluster. All calls block. Errors are messages for the user.
 class Etcd {
  public:
@@ -128,6 +134,11 @@ class Etcd {
   /// Contacts every member, which can take seconds. Needs no quorum and no root role. Fails if no
   /// endpoint can be used.
   [[nodiscard]] virtual Result<EtcdHealth> health() = 0;
+  /// Compares the clusters at the endpoints and at `other_urls`, which serve no other call. Needs
+  /// no quorum. Waits for a silent server only once, for a second or so.
+  [[nodiscard]] virtual ClusterSurvey survey(const std::vector<std::string>& /*other_urls*/) {
+    return {};
+  }
 };
 
 /// Returns the smallest key that sorts after all keys starting with `prefix`.

@@ -174,7 +174,35 @@ class Client final : public Etcd {
     return health;
   }
 
+  ClusterSurvey survey(const std::vector<std::string>& other_urls) override {
+    watch_outsiders(other_urls);
+    const auto compare = [this](std::vector<ClusterView> views) {
+      if (outsiders_)
+        std::ranges::move(outsiders_->latest_views(endpoints_.patience()),
+                          std::back_inserter(views));
+      return compare_clusters(views, endpoints_.cluster());
+    };
+    ClusterSurvey result = compare(endpoints_.latest_views(endpoints_.patience()));
+    // One of the member lists may be a few seconds old.
+    if (result.conflict && result.conflict->kind == Error::Kind::kIo)
+      result = compare(endpoints_.survey());
+    return result;
+  }
+
  private:
+  /// Starts to probe those of `texts` that are not among the endpoints.
+  void watch_outsiders(const std::vector<std::string>& texts) {
+    std::vector<EtcdUrl> urls;
+    for (const std::string& text : texts) {
+      const auto url = parse_etcd_url(text, options_.insecure);
+      if (url && !endpoints_.contains(*url)) urls.push_back(*url);
+    }
+    if (urls == outsider_urls_) return;
+    outsider_urls_ = urls;
+    outsiders_.reset();
+    if (!urls.empty()) (void)outsiders_.emplace(options_, urls, queue_).latest_views({});
+  }
+
   /// `chosen` is the view of the cluster in use. See read_member_metrics() for the calling thread.
   [[nodiscard]] EtcdMemberHealth inspect(const EtcdMember& member, const ClusterView& chosen,
                                          const std::vector<ClusterView>& views) const {
@@ -256,7 +284,9 @@ class Client final : public Etcd {
   const ClientOptions options_;
   CallQueue queue_;
   Endpoints endpoints_;
-  std::uint64_t last_member_ = 0;  ///< the member that answered the last call, or 0
+  std::vector<EtcdUrl> outsider_urls_;
+  std::optional<Endpoints> outsiders_;  ///< only probed; unset if there are none
+  std::uint64_t last_member_ = 0;       ///< the member that answered the last call, or 0
 };
 
 }  // namespace

@@ -22,6 +22,10 @@ constexpr int kProbeRoundTrips = 5;
 constexpr std::chrono::milliseconds kMaxConnectWait{3000};
 /// After an inconclusive reply, the other endpoints get at least this much more time.
 constexpr std::chrono::milliseconds kMinSurveyGrace{200};
+/// An endpoint counts as silent after this time, or after this multiple of the time that the
+/// connection to another one took.
+constexpr std::chrono::milliseconds kMinPatience{1000};
+constexpr int kPatienceFactor = 4;
 /// Intervals between the probes of an endpoint: if it is usable, if only others are, and if none
 /// is.
 constexpr std::chrono::milliseconds kEndpointRefresh{5000}, kEndpointRetry{1000},
@@ -114,7 +118,9 @@ Result<Endpoints::Connection> Endpoints::select() {
   collect_probes();
   start_probes(kEndpointRetry);
   if (views_changed_) {
+    const auto start = Clock::now();
     const ClusterView chosen = VXS_TRY(wait_for_cluster());
+    if (cluster_.members.empty()) first_connect_ = Clock::now() - start;
     cluster_ = chosen.membership;
     views_changed_ = false;
     discover();
@@ -146,6 +152,26 @@ std::vector<ClusterView> Endpoints::survey() {
   const auto deadline = Clock::now() + connect_wait();
   while (is_probing() && Clock::now() < deadline) wait_for_probe(deadline);
   return views();
+}
+
+std::vector<ClusterView> Endpoints::latest_views(Clock::duration patience) {
+  collect_probes();
+  start_probes(kEndpointRetry);
+  for (const Endpoint& endpoint : endpoints_) {
+    const auto deadline = endpoint.probed_at + patience;
+    while (endpoint.probe && !endpoint.view && endpoint.error.empty() && Clock::now() < deadline)
+      wait_for_probe(deadline);
+  }
+  return views();
+}
+
+Endpoints::Clock::duration Endpoints::patience() const {
+  return std::clamp<Clock::duration>(first_connect_ * kPatienceFactor, kMinPatience,
+                                     kMaxConnectWait);
+}
+
+bool Endpoints::contains(const EtcdUrl& url) const {
+  return std::ranges::count(endpoints_, url, &Endpoint::url) > 0;
 }
 
 std::chrono::milliseconds Endpoints::connect_wait() const {
@@ -301,7 +327,7 @@ void Endpoints::discover() {
 
 void Endpoints::add(const std::vector<EtcdUrl>& urls) {
   for (const EtcdUrl& url : urls) {
-    if (std::ranges::count(endpoints_, url, &Endpoint::url) == 0) endpoints_.push_back({url});
+    if (!contains(url)) endpoints_.push_back({url});
   }
 }
 

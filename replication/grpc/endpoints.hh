@@ -42,7 +42,15 @@ class Endpoints {
   [[nodiscard]] std::string record_failure(const grpc::Status& status);
   /// Probes all endpoints, waits for them, and returns the replies.
   [[nodiscard]] std::vector<ClusterView> survey();
+  /// Returns the latest replies. Waits only for an endpoint's first probe, until that is `patience`
+  /// old.
+  [[nodiscard]] std::vector<ClusterView> latest_views(Clock::duration patience);
+  /// Returns the time after which an endpoint counts as silent, given the speed of the others.
+  [[nodiscard]] Clock::duration patience() const;
 
+  [[nodiscard]] bool contains(const EtcdUrl& url) const;
+  /// Returns the cluster in use, which has no members until select() has succeeded.
+  [[nodiscard]] const EtcdMembership& cluster() const { return cluster_; }
   [[nodiscard]] std::size_t size() const { return endpoints_.size(); }
   /// Returns the time for which a caller that holds no lease waits for a new connection.
   [[nodiscard]] std::chrono::milliseconds connect_wait() const;
@@ -85,6 +93,7 @@ class Endpoints {
   std::size_t current_ = 0;          ///< index at which select() starts to search
   EtcdMembership cluster_;           ///< the cluster in use; initially without members
   bool views_changed_ = true;        ///< since cluster_ was chosen
+  Clock::duration first_connect_{};  ///< the time that the first choice of a cluster took
   std::string cache_error_;
 };
 

@@ -10,9 +10,39 @@
 namespace vxs::replication {
 namespace {
 
+std::string rejoin_commands(const Member& member) {
+  return fmt::format(
+      "'vxs pool add {} {}' in the restored pool, and then 'vxs pool join' on that host",
+      member.name, member.address.substr(0, member.address.rfind(':')));
+}
+
+/// Reports a host whose silence a restore of etcd explains. Returns false for any other host.
+bool add_host_apart(const PoolContents& pool, const Member& member, bool is_running,
+                    client::PoolStatus& status) {
+  if (is_running) {
+    status.add("pool-misconfigured",
+               member.name + " is running, but does not use this etcd cluster.",
+               fmt::format("Do not start its VMs elsewhere. Run {}.", rejoin_commands(member)));
+    return true;
+  }
+  if (!pool.locks.awaited.contains(member.name)) return false;
+  status.add(
+      "pool-host-down",
+      fmt::format(
+          "The state of {} is unknown: it has yet to connect to this new or restored etcd cluster.",
+          member.name),
+      fmt::format("It may still be running VMs. If it is up, run {}. If it is dead, run 'vxs pool "
+                  "release {}'.",
+                  rejoin_commands(member), member.name));
+  return true;
+}
+
 void add_host_down(const PoolContents& pool, const PoolStore& host, const std::string& state,
                    client::PoolStatus& status) {
-  if (find_member(pool.members, host.name) == nullptr) return;
+  const Member* const member = find_member(pool.members, host.name);
+  if (member == nullptr ||
+      add_host_apart(pool, *member, is_running_apart(pool.locks, host), status))
+    return;
   std::uint64_t locks = 0;
   for (const auto& [disk, holders] : pool.locks.table) {
     if (holders && std::ranges::count(*holders, host.name, &Holder::host) != 0) ++locks;
@@ -23,8 +53,10 @@ void add_host_down(const PoolContents& pool, const PoolStore& host, const std::s
                   plural(host.vms.size(), "VM"), plural(locks, "disk lock")),
       fmt::format(
           "It may still be running VMs. Check the host and its vxenstored-replicate.service. "
-          "If it is dead, run 'vxs pool release {}' before you start its VMs elsewhere.",
-          host.name));
+          "If it is dead, {}.",
+          locks == 0 ? fmt::format("repair it or run 'vxs pool remove {}'", host.name)
+                     : fmt::format("run 'vxs pool release {}' before you start its VMs elsewhere",
+                                   host.name)));
 }
 
 /// Returns whether the host is sending heartbeats. If the time in `key` is not current, either the
@@ -61,7 +93,8 @@ void check_membership(const PoolContents& pool, client::PoolStatus& status) {
           "pool-misconfigured", fmt::format("Member {} has no valid address.", member.name),
           fmt::format("Run 'etcdctl put {} address=ADDRESS'.", member_key_name(member.name)));
     }
-    if (std::ranges::count(pool.stores, member.name, &PoolStore::name) == 0) {
+    if (std::ranges::count(pool.stores, member.name, &PoolStore::name) == 0 &&
+        !add_host_apart(pool, member, false, status)) {
       status.add("pool-host-down", fmt::format("{} has never sent a heartbeat.", member.name),
                  "Run 'vxs pool join' or start vxenstored-replicate.service on it, or remove it "
                  "with 'vxs pool remove'.");
@@ -120,6 +153,13 @@ void check_standbys(const PoolContents& pool, const std::string& store, const Le
 }
 
 }  // namespace
+
+bool is_running_apart(const PoolLocks& locks, const PoolStore& host) {
+  return std::ranges::any_of(locks.reports, [&host](const LockReport& report) {
+    return report.host == host.name && !report.error.empty() &&
+           std::abs(host.read_at - report.time) <= kUnreachableAfterSeconds;
+  });
+}
 
 std::string service_log_advice(const std::string& host) {
   return fmt::format("See 'journalctl -u vxenstored-replicate' on {}.", host);

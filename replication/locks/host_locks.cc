@@ -236,8 +236,12 @@ Result<LocalLock::State> HostLocks::attach(const Attachment& attachment,
 }
 
 Result<void> HostLocks::try_grant(const Attachment& attachment, const std::string& id) {
-  if (attachment.override_unavailable)
+  if (attachment.override_unavailable) {
+    const Result<void> single = check_one_cluster(etcd_);
+    if (!single && (single.error().kind != Error::Kind::kIo || single.error().code != EBUSY))
+      return single;
     VXS_TRY(check_listed_holders(etcd_, machine_, attachment, id));
+  }
   const LockView view = VXS_TRY(check_ready());
   const auto add_claim = [&](Holders& holders) -> Result<void> {
     const LocalLocks local = VXS_TRY(update_local_locks(machine_));
@@ -324,6 +328,10 @@ Result<LockView> HostLocks::checked_view() {
 }
 
 Result<LockView> HostLocks::check_ready() {
+  if (const Result<void> single = check_one_cluster(etcd_); !single) {
+    watches_.clear();
+    return tl::unexpected(single.error());
+  }
   LockView view = VXS_TRY(checked_view());
   const LocalLocks local = VXS_TRY(update_local_locks(machine_));
   const bool is_only_boot =
@@ -349,11 +357,17 @@ Result<LockSyncResult> HostLocks::sync(std::chrono::milliseconds timeout) {
     if (result.error().code != EAGAIN) watches_.clear();
     if (result.error().kind == Error::Kind::kDamaged) {
       // The host cannot report its locks, but its VMs are still running.
-      LockView view = VXS_TRY(read_lock_view(etcd_, machine_.host));
-      VXS_TRY(send_heartbeat(view, result.error().text()));
+      VXS_TRY(send_heartbeat_only(result.error().text()));
     }
     return result;
   });
+}
+
+Result<void> HostLocks::send_heartbeat_only(const std::string& problem) {
+  LockView view = VXS_TRY(read_lock_view(etcd_, machine_.host));
+  if (!view.observation.members.contains(machine_.host))
+    return rejected(not_a_member(machine_.host));
+  return send_heartbeat(view, problem);
 }
 
 Result<LockSyncResult> HostLocks::try_sync() {

@@ -68,6 +68,10 @@ class HostLocks {
   /// earlier boot only after several calls have found no heartbeat from that boot.
   [[nodiscard]] Result<LockSyncResult> sync(std::chrono::milliseconds timeout);
 
+  /// Makes one attempt to show that this machine is running, although `problem` keeps it from
+  /// reporting its locks.
+  [[nodiscard]] Result<void> send_heartbeat_only(const std::string& problem);
+
   /// Makes one attempt to confirm that this host can be granted new locks. Fails like attach().
   [[nodiscard]] Result<LockView> check_ready();
 

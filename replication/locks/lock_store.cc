@@ -128,6 +128,24 @@ Result<std::int64_t> commit_or_fail(Etcd& etcd, const Transaction& transaction) 
   return io_error("another client changed the locks at the same time", EAGAIN);
 }
 
+Result<std::vector<std::string>> read_etcd_urls(Etcd& etcd) {
+  const std::vector<Member> members = VXS_TRY(read_members(etcd));
+  std::vector<std::string> urls;
+  for (const Member& member : members) {
+    if (member.runs_etcd)
+      urls.push_back("https://" + member.address.substr(0, member.address.rfind(':')));
+  }
+  return urls;
+}
+
+Result<void> check_one_cluster(Etcd& etcd) {
+  const auto urls = read_etcd_urls(etcd);
+  const ClusterSurvey survey = etcd.survey(urls.value_or(std::vector<std::string>{}));
+  if (survey.conflict) return tl::unexpected(*survey.conflict);
+  if (!urls) return tl::unexpected(urls.error());
+  return {};
+}
+
 Result<PoolLocks> read_pool_locks(Etcd& etcd) {
   LockView view = VXS_TRY(read_lock_view(etcd, ""));
   PoolLocks locks;
@@ -135,8 +153,14 @@ Result<PoolLocks> read_pool_locks(Etcd& etcd) {
   locks.reports = std::move(view.reports);
   const bool is_unused = view.epoch.number == 0 && locks.table.empty() && locks.reports.empty();
   const Epoch epoch = check_epoch(view.epoch, view.observation, {});
-  if (!epoch.is_open() && !is_unused)
+  if (!epoch.is_open() && !is_unused) {
     locks.blocked = blocked_error(epoch, view.observation.members).text();
+    locks.awaited = epoch.awaited(view.observation.members);
+  }
+  if (const auto single = check_one_cluster(etcd); !single) {
+    if (single.error().code != EBUSY) return tl::unexpected(single.error());
+    locks.blocked = single.error().text();
+  }
   return locks;
 }
 

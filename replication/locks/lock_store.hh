@@ -61,11 +61,19 @@ struct LockView {
 /// Commits `transaction` and returns its revision. The error code is EAGAIN if a guard has failed.
 [[nodiscard]] Result<std::int64_t> commit_or_fail(Etcd& etcd, const Transaction& transaction);
 
+/// Returns the URLs at which the pool's hosts run etcd. After a restore, they include servers that
+/// the cluster does not list.
+[[nodiscard]] Result<std::vector<std::string>> read_etcd_urls(Etcd& etcd);
+/// Fails if this host can reach two clusters, which could each grant the same lock. See
+/// compare_clusters() for that error.
+[[nodiscard]] Result<void> check_one_cluster(Etcd& etcd);
+
 /// The locks of the whole pool, for display and for health checks.
 struct PoolLocks {
   LockTable table;
   std::vector<LockReport> reports;
   std::optional<std::string> blocked;  ///< why no new lock is granted, with advice
+  std::set<std::string> awaited{};     ///< the hosts that have not reported since a restore
 };
 [[nodiscard]] Result<PoolLocks> read_pool_locks(Etcd& etcd);
 

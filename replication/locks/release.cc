@@ -29,6 +29,7 @@ class HostRelease {
                         "shut down the VM, or release the lock of a saved VM with --disk");
       }
       VXS_TRY(await_silence());
+      VXS_TRY(retry_for(request_.timeout, [this] { return check_one_cluster(etcd_); }));
       if (request_.fence) {
         VXS_TRY(request_.fence());
       } else if (needs_dead_host_ && request_.check_is_off) {
@@ -49,6 +50,7 @@ class HostRelease {
  private:
   /// Determines the scope of the release.
   Result<void> select() {
+    VXS_TRY(check_one_cluster(etcd_));
     const LockView own = VXS_TRY(HostLocks(etcd_, caller_).checked_view());
     const LockView view = VXS_TRY(read_lock_view(etcd_, request_.host));
     const LockTable table = VXS_TRY(read_lock_table(etcd_));
@@ -88,8 +90,12 @@ class HostRelease {
       const auto verdict = watch.observe(revision, interval_);
       if (verdict == HeartbeatWatch::Verdict::kSilent) return {};
       if (verdict == HeartbeatWatch::Verdict::kAlive) {
-        return rejected("it is sending heartbeats, so its VMs may be running",
-                        "check the host's name; shut down the VMs there, or power the host off");
+        return rejected(
+            "it is sending heartbeats, so its VMs may be running",
+            waiting_epoch_.empty()
+                ? "check the host's name; shut down the VMs there, or power the host off"
+                : "let it report its locks: repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' "
+                  "for it");
       }
     }
   }

@@ -65,6 +65,7 @@ std::vector<Member> parse_members(const Page& page) {
     // `etcdctl put` keeps the newline of a value that it reads from standard input.
     for (std::string_view line = consume_until(value, '\n'); !line.empty();) {
       std::string_view field = consume_until(line, ' ');
+      if (field == "etcd=yes") member.runs_etcd = true;
       if (consume_prefix(field, "address=")) member.address = parse_address(field).value_or("");
     }
     members.push_back(std::move(member));

@@ -24,6 +24,7 @@ struct Member {
   /// address. Such a host is still a member, because it may be running VMs.
   std::string address;
   std::int64_t revision = 0;  ///< etcd revision that last modified its key
+  bool runs_etcd = false;     ///< `vxs pool` has set up an etcd member on it
 
   friend bool operator==(const Member&, const Member&) = default;
 };

@@ -28,6 +28,7 @@ struct PoolStore {
   std::string error{};
   /// The local time, in seconds since the Unix epoch, against which the heartbeat is judged.
   std::int64_t read_at = 0;
+  bool is_awaited = false;  ///< a restore of etcd explains its silence; only `vxs pool vms` sets it
 
   /// Returns the age of the last heartbeat in seconds, or nullopt if its time is not known. The age
   /// is approximate, because it compares the clocks of two hosts.
