@@ -1,9 +1,13 @@
 // `vxs pool locks` and `vxs pool release`: the administrator's commands for the disk locks.
 #include <fmt/format.h>
+#include <pwd.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
+#include <ctime>
 
+#include "daemon/client/query/queries.hh"
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/fence_command.hh"
@@ -13,11 +17,16 @@
 #include "replication/vms/vm_entry.hh"
 #include "store/base/error_text.hh"
 #include "store/base/json/json_line.hh"
+#include "store/base/numbers.hh"
+#include "store/base/read_text.hh"
+#include "store/base/text.hh"
 
 namespace vxs::replication {
 namespace {
 
 constexpr const char* kLockRow = "{:<20} {:<16} {:<8} {:<16} {}\n";
+/// Each record overwrites the previous one, so only the history grows.
+constexpr const char* kReleaseNode = "/tool/vxenstored/forced-release";
 constexpr const char* kFenceByHand =
     "power the host off, and then repeat this command with --already-fenced";
 
@@ -97,6 +106,31 @@ void print_release(const std::string& disk, const Holder& holder) {
              holder.vm, holder.host);
 }
 
+/// Returns the user who has logged in, also after sudo.
+std::string login_name() {
+  auto uid = parse_integer<uid_t>(trim(read_text("/proc/self/loginuid").value_or("")));
+  if (!uid || *uid == static_cast<uid_t>(-1)) uid = ::getuid();
+  const passwd* const user = ::getpwuid(*uid);
+  return user != nullptr ? user->pw_name : std::to_string(*uid);
+}
+
+/// Writes one record for each subject to this host's Xenstore. `fencing` never quotes the fence
+/// command, which may contain a password.
+Result<void> record_release(const Options& options, const std::string& host, const char* fencing,
+                            const std::vector<std::string>& subjects) {
+  if (subjects.empty()) return {};
+  const config::Config daemon = VXS_TRY(options.daemon_config());
+  const std::string author = fmt::format("fenced={} by={}@{} time={}", fencing, login_name(),
+                                         options.name, format_timestamp(std::time(nullptr)));
+  for (const std::string& subject : subjects) {
+    VXS_TRY(client::write_node(daemon.socket_path, kReleaseNode,
+                               fmt::format("host={} {} {}", host, subject, author)));
+  }
+  const client::Status status = VXS_TRY(client::query_daemon_status(daemon.socket_path));
+  if (status.history_state == client::HistoryState::kOk) return {};
+  return rejected("the history is not being recorded", "run 'vxs status'");
+}
+
 }  // namespace
 
 int run(Context& context, const LocksOptions& options) {
@@ -127,8 +161,20 @@ int run(Context& context, const ReleaseOptions& options) {
   const std::string prefix = fmt::format("cannot release the locks of {}: ", options.host);
   const auto machine = context.options.machine();
   if (!machine) return report_failure(prefix, machine.error());
-  ReleaseRequest request{.host = options.host, .disk = options.disk, .on_released = print_release};
-  if (!options.already_fenced) request.fence = [&] { return fence_member(context.etcd, options); };
+  ReleaseRequest request{.host = options.host, .disk = options.disk};
+  std::vector<std::string> subjects;
+  request.on_released = [&subjects](const std::string& disk, const Holder& holder) {
+    print_release(disk, holder);
+    subjects.push_back(fmt::format("vm={} disk={} state={} uuid={}", holder.vm, disk,
+                                   holder_state_name(holder.state), holder.uuid));
+  };
+  const char* fencing = options.already_fenced ? "already-fenced" : "no";
+  if (!options.already_fenced) {
+    request.fence = [&] {
+      fencing = "fence-command";
+      return fence_member(context.etcd, options);
+    };
+  }
   request.other_heartbeats = [&, is_first = true]() mutable {
     if (std::exchange(is_first, false))
       fmt::print(stderr, "Checking that {} sends no heartbeats\n", options.host);
@@ -136,6 +182,12 @@ int run(Context& context, const ReleaseOptions& options) {
   };
   request.check_is_off = [&] { return check_etcd_is_off(context.etcd, options.host); };
   const Result<bool> was_awaited = release_host(context.etcd, *machine, request);
+  if (was_awaited.value_or(false)) subjects.emplace_back("disk=unreported");
+  if (const auto recorded = record_release(context.options, options.host, fencing, subjects);
+      !recorded) {
+    fmt::print(stderr, "warning: cannot record the release in this host's history: {}\n",
+               error_lines(recorded.error()));
+  }
   if (!was_awaited) return report_failure(prefix, was_awaited.error());
   if (*was_awaited) fmt::print("New locks no longer wait for {}\n", options.host);
   return kExitOk;

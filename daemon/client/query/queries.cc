@@ -112,6 +112,17 @@ QueryResult send_control_command(const std::string& socket, const std::string& c
       });
 }
 
+Result<void> write_node(const std::string& socket, const std::string& path,
+                        const std::string& value) {
+  const auto write = [path, value](xs_handle* handle) -> QueryResult {
+    if (xs_write(handle, XBT_NULL, path.c_str(), value.data(), static_cast<unsigned>(value.size())))
+      return "";
+    return os_error("cannot write", path, errno);
+  };
+  VXS_TRY(query_with_timeout(socket, kReplyTimeout, write));
+  return {};
+}
+
 std::string query_domain_name(const std::string& socket, std::uint64_t domid) {
   const auto name = query_with_timeout(
       socket, kReplyTimeout,

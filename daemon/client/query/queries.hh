@@ -57,6 +57,10 @@ inline constexpr std::chrono::milliseconds kReplyTimeout{5000};
     const std::string& socket, const std::string& command, const std::string& arguments,
     std::chrono::milliseconds timeout = kReplyTimeout);
 
+/// Writes a node, and waits up to kReplyTimeout for the reply.
+[[nodiscard]] Result<void> write_node(const std::string& socket, const std::string& path,
+                                      const std::string& value);
+
 /// Returns the unescaped name of a running VM, which may contain arbitrary bytes. Returns "" if the
 /// VM has no name or the query fails.
 [[nodiscard]] std::string query_domain_name(const std::string& socket, std::uint64_t domid);
