@@ -6,7 +6,6 @@
 #include <map>
 #include <set>
 #include <thread>
-#include <utility>
 
 namespace vxs::replication {
 namespace {
@@ -41,7 +40,7 @@ class HostRelease {
       if (!request_.on_released) continue;
       for (const Holder& holder : lock.second) request_.on_released(lock.first, holder);
     }
-    VXS_TRY(retry_for(request_.timeout, [this] { return add_to_list(); }));
+    VXS_TRY(add_to_list());
     if (waiting_epoch_.empty()) return false;
     VXS_TRY(retry_for(request_.timeout, [this] { return declare_dead(); }));
     return true;
@@ -54,6 +53,7 @@ class HostRelease {
     const LockView own = VXS_TRY(HostLocks(etcd_, caller_).checked_view());
     const LockView view = VXS_TRY(read_lock_view(etcd_, request_.host));
     const LockTable table = VXS_TRY(read_lock_table(etcd_));
+    first_view_ = view;
     for (const auto& [disk, holders] : table) {
       if (!request_.disk.empty() && disk != request_.disk) continue;
       if (!holders && disk == request_.disk) return tl::unexpected(malformed_lock(disk));
@@ -142,9 +142,7 @@ class HostRelease {
 
   /// Makes the release outlast a restore of etcd. The caller may be the only survivor.
   Result<void> add_to_list() {
-    LockView view = VXS_TRY(read_lock_view(etcd_, request_.host));
     const LocalLocks updated = VXS_TRY(update_local_locks(caller_, [&](LocalLocks& local) {
-      if (std::exchange(is_listed_, true)) return;
       for (const auto& [disk, holders] : locks_) {
         for (const Holder& holder : holders) {
           std::erase_if(local.locks, [&holder](const LocalLock& lock) {
@@ -152,14 +150,17 @@ class HostRelease {
           });
         }
       }
-      const ReleaseList known = merge_releases(view.releases, local.releases);
+      const ReleaseList known = merge_releases(first_view_.releases, local.releases);
       local.releases.insert(
           {.number = known.empty() ? 1 : known.rbegin()->number + 1,
-           .epoch_id = view.epoch.id,
+           .epoch_id = first_view_.epoch.id,
            .host = request_.host,
            .disk = request_.disk.empty() ? ForcedRelease::kAllDisks : request_.disk});
     }));
-    return publish_releases(etcd_, view, updated.releases);
+    return retry_for(request_.timeout, [&]() -> Result<void> {
+      LockView view = VXS_TRY(read_lock_view(etcd_, request_.host));
+      return publish_releases(etcd_, view, updated.releases);
+    });
   }
 
   Result<void> declare_dead() {
@@ -178,7 +179,7 @@ class HostRelease {
   std::set<std::string> writing_boots_;   ///< the boots of those that are not saved
   std::string waiting_epoch_;             ///< the ID of the epoch, if it waits for the host
   bool needs_dead_host_ = true;           ///< otherwise only `writing_boots_` must be silent
-  bool is_listed_ = false;                ///< the caller's record has this release
+  LockView first_view_;                   ///< as select() has read it
   std::chrono::milliseconds interval_ = kLockHeartbeatInterval;
   std::int64_t silent_until_ = 0;  ///< etcd's revision at the end of await_silence()
 };
