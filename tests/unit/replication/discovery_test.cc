@@ -53,6 +53,16 @@ TEST(EtcdDiscovery, TwoClustersAreRefusedUnlessOneIsInUse) {
   EXPECT_EQ(choose({views[0]}, 2, 8), "e1:2379") << "a restore changes the ID";
 }
 
+TEST(EtcdDiscovery, RestoredOrForcedMemberIsASecondClusterButALaggingOneIsNot) {
+  const ClusterView old = view(1, {1, 2, 3});
+  for (const ClusterView& other : {view(2, {2}, 8), view(2, {2}), view(2, {2, 4, 5})}) {
+    const ClusterSurvey survey = compare_clusters(std::vector{old, other, other}, old.membership);
+    EXPECT_TRUE(survey.conflict);
+    EXPECT_THAT(survey.unused_urls, ElementsAre("https://e2:2379"));
+  }
+  EXPECT_FALSE(compare_clusters(std::vector{old, view(2, {1, 2})}, old.membership).conflict);
+}
+
 TEST(EtcdDiscovery, NewLearnerIsNoConflict) {
   std::vector views{view(1, {1, 2}), view(2, {1, 2, 3})};
   views[1].membership.members[2].is_learner = true;

@@ -52,6 +52,7 @@ struct Link final : Etcd {
   }
   Result<EtcdMembership> membership() override { return etcd.membership(); }
   Result<EtcdHealth> health() override { return etcd.health(); }
+  ClusterSurvey survey(const std::vector<std::string>& /*other_urls*/) override { return clusters; }
 
   void lose_next_reply() {
     next_commit = [this](const Transaction& transaction) {
@@ -68,6 +69,7 @@ struct Link final : Etcd {
 
   FakeEtcd& etcd;
   bool is_cut = false;
+  ClusterSurvey clusters;
   std::function<CommitResult(const Transaction&)> next_commit;
   Transaction delayed;
 };
@@ -161,6 +163,15 @@ class PoolLock : public testing::Test {
     EXPECT_EQ(c.sync(), "");
     EXPECT_THAT(b.attach(), HasSubstr("in use by web1 on a"));
     EXPECT_EQ(b.attach(web1(2, "other")), "");
+  }
+  // These change the keys as `vxs pool remove` with `add`, and `vxs pool restore` do.
+  void remove_and_add(const std::string& host) {
+    (void)etcd.commit({.deleted_prefixes = {lock_reports_request(host).from},
+                       .puts = {{member_key_name(host), ""}}});
+  }
+  void restore(const FakeEtcd& source) {
+    etcd.restore(source, true);
+    etcd.keys().erase(kEpochKey);
   }
   // Returns a backup from before a's lock and the latest heartbeats.
   FakeEtcd backup_and_lock() {
@@ -503,19 +514,107 @@ TEST_F(PoolLock, LateHeartbeatOfAnEarlierBootKeepsItsLocksUntilTheyAreReleased) 
   EXPECT_EQ(b.attach(), "");
 }
 
+TEST_F(PoolLock, RejoinIsNoRestoreAndReportsOnlyTheDisksInUse) {
+  ASSERT_EQ(a.attach() + a.attach(web1(2, "running")), "");
+  ASSERT_TRUE(a.save());
+  const std::string epoch = etcd.keys().at(kEpochKey).value;
+  // A release by 0.3.0, which does not list it.
+  (void)etcd.commit({.deleted_prefixes = {kLockPrefix}});
+  remove_and_add("a");
+  EXPECT_EQ(a.sync(), "");
+  EXPECT_EQ(etcd.keys().at(kEpochKey).value, epoch);
+  EXPECT_EQ(holders(), "a");
+  EXPECT_THAT(a.attach(kRestore), HasSubstr("may have changed"));
+}
+
+TEST_F(PoolLock, ReleaseOutlastsEveryEarlierBackupInAnyOrderOfReports) {
+  for (std::size_t round = 0; round < 6; ++round) {
+    std::vector backups{etcd};
+    ASSERT_EQ(a.attach(), "");
+    backups.push_back(etcd);
+    ASSERT_TRUE(a.save());
+    backups.push_back(etcd);
+    ASSERT_EQ(b.release({.host = "a"}), "");
+    ASSERT_EQ(c.attach(), "");
+    ASSERT_TRUE(c.detach());
+    std::filesystem::remove_all((round < 3 ? b : c).machine.state_dir);
+    restore(backups[round % 3]);
+    if (round % 2 == 0) a.sync();
+    EXPECT_EQ(b.sync() + c.sync(), "");
+    EXPECT_THAT(a.attach(kRestore), HasSubstr("may have changed")) << round;
+    sync_all();
+  }
+  // None of these releases applies to a later image.
+  const FakeEtcd backup = backup_and_lock();
+  ASSERT_TRUE(a.save());
+  restore(backup);
+  sync_all();
+  EXPECT_EQ(a.attach(kRestore), "");
+}
+
+TEST_F(PoolLock, HostThatWasDeclaredDeadReinstatesNothingAfterASecondRestore) {
+  const FakeEtcd backup = backup_and_lock();
+  ASSERT_TRUE(a.save());
+  restore(backup);
+  ASSERT_EQ(b.release({.host = "a"}), "");
+  restore(backup);
+  sync_all();
+  sync_all();
+  EXPECT_THAT(a.attach(kRestore), HasSubstr("may have changed"));
+}
+
+TEST_F(PoolLock, BackupDoesNotBringBackAUsedImage) {
+  ASSERT_EQ(a.attach(), "");
+  ASSERT_TRUE(a.save());
+  const FakeEtcd backup = etcd;
+  ASSERT_EQ(a.attach(kRestore), "");
+  a.reboot();
+  restore(backup);
+  sync_all();
+  EXPECT_THAT(a.attach(kRestore), HasSubstr("may have changed"));
+}
+
+TEST_F(PoolLock, HostThatSeesTwoClustersNeitherGrantsNorReleases) {
+  ASSERT_EQ(a.attach(web1(2, "other")), "");
+  b.link.clusters.conflict = rejected("two clusters").value();
+  EXPECT_EQ(b.attach(), "two clusters");
+  EXPECT_EQ(b.attach(kOverride), "two clusters");
+  EXPECT_EQ(b.release({.host = "a"}), "two clusters");
+  EXPECT_EQ(b.sync(), "");
+  EXPECT_EQ(holders(), "a");
+}
+
+TEST(ReleaseList, KeepsOnlyTheLatestReleases) {
+  ReleaseList list;
+  for (std::uint64_t i = 0; i <= kMaxListedReleases; ++i)
+    list = merge_releases(list, {{i, "e", "a", "d"}});
+  EXPECT_EQ(list.begin()->number, 1U);
+  EXPECT_EQ(parse_releases("garbage\n" + format_releases(list)), list);
+}
+
 // Runs random operations and faults, and compares each grant with the real state of the disk.
 class PoolLockModel : public PoolLock {
  protected:
   void start(Node& node, bool is_restore) {
     if (writer == &node || !node.attach(is_restore ? kRestore : web1()).empty()) return;
     EXPECT_EQ(writer, nullptr) << "two writers";
-    // A backup of etcd may contain a saved lock that has since been used.
-    if (!restores_etcd) {
+    // A restore of etcd may end a saved lock, but never brings one back.
+    if (is_restore || !restores_etcd) {
       EXPECT_EQ(saved_on, is_restore ? &node : nullptr);
     }
     writer = &node;
     saved_on = nullptr;
     ++grants;
+  }
+
+  // Releases a host that writes nothing, and sometimes removes it and adds it again.
+  void release(Node& node) {
+    Node& dead = &node == &a ? b : a;
+    if (writer == &dead || node.link.next_commit) return;
+    dead.link.delayed = {};
+    if (!node.release({.host = dead.machine.host}).empty()) return;
+    if (saved_on == &dead) saved_on = nullptr;
+    if (grants % 2 == 0) remove_and_add(dead.machine.host);
   }
 
   void step(Node& node, std::uint64_t choice) {
@@ -541,6 +640,7 @@ class PoolLockModel : public PoolLock {
       etcd.keys().erase(kEpochKey);
       for (Node* const other : {&a, &b, &c}) other->link.delayed = {};
     }
+    if (choice == 23 && restores_etcd) release(node);
     if (choice > 22) node.sync();
   }
 
@@ -563,7 +663,7 @@ class PoolLockModel : public PoolLock {
 
 TEST_F(PoolLockModel, SavedDiskGoesOnlyToItsRestore) { run(); }
 
-TEST_F(PoolLockModel, RestoresOfEtcdNeverGiveTwoWriters) {
+TEST_F(PoolLockModel, RestoresOfEtcdNeverGiveTwoWritersOrAStaleImage) {
   restores_etcd = true;
   run();
 }
