@@ -13,6 +13,11 @@ vxs_add_test(hotplug
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/hotplug_test.py
   RUNS vxenstored-replicate)
 
+# The disk locks with a hung file server, a hung daemon and a restored etcd.
+vxs_add_test(lock_faults
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/lock_faults_test.py
+  RUNS vxenstored vxenstored-replicate vxs)
+
 # Sets the system clock of one process back. vxs_preload_library() would define syscall() too.
 add_library(clock_step SHARED clock_step.cc)
 target_link_libraries(clock_step PRIVATE vxs_flags)
