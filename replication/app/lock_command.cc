@@ -38,10 +38,11 @@ int attach_disk(HostLocks& locks, const std::string& config, const LockOptions& 
   attachment.disk = *disk;
   const auto state = locks.attach(attachment, options.timeout);
   if (!state) {
-    Error error = state.error();
+    Error error = with_outage_advice(state.error());
     if (error.kind == Error::Kind::kIo && error.code != EBUSY) {
-      error.hint += error.hint.empty() ? "if" : ". If";
-      error.hint += " no other host uses the disk, set VXS_LOCK_OVERRIDE=1 for xl";
+      error.hint +=
+          fmt::format(". If no other host {}, set VXS_LOCK_OVERRIDE=1 for xl",
+                      attachment.is_restore ? "has used the disk since the save" : "uses the disk");
     }
     return report_failure(fmt::format("cannot lock disk {}: ", options.path), error);
   }
@@ -109,7 +110,7 @@ int run_lock_action(const Options& common, Etcd& etcd, const LockOptions& option
       break;
   }
   const Result<void> ready = check_autostart(locks, options);
-  return ready ? kExitOk : report_failure("", ready.error());
+  return ready ? kExitOk : report_failure("", with_outage_advice(ready.error()));
 }
 
 }  // namespace

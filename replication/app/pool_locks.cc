@@ -188,7 +188,7 @@ int run(Context& context, const ReleaseOptions& options) {
     fmt::print(stderr, "warning: cannot record the release in this host's history: {}\n",
                error_lines(recorded.error()));
   }
-  if (!was_awaited) return report_failure(prefix, was_awaited.error());
+  if (!was_awaited) return report_failure(prefix, with_outage_advice(was_awaited.error()));
   if (*was_awaited) fmt::print("New locks no longer wait for {}\n", options.host);
   return kExitOk;
 }

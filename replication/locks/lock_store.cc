@@ -146,6 +146,15 @@ Result<void> check_one_cluster(Etcd& etcd) {
   return {};
 }
 
+Error with_outage_advice(Error error) {
+  if (error.kind == Error::Kind::kIo && error.hint.empty()) {
+    error.hint =
+        "check 'journalctl -u vxenstored-etcd' on etcd's members. If the pool was restored or this "
+        "host was removed, repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' for it";
+  }
+  return error;
+}
+
 Result<PoolLocks> read_pool_locks(Etcd& etcd) {
   LockView view = VXS_TRY(read_lock_view(etcd, ""));
   PoolLocks locks;

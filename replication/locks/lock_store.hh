@@ -67,6 +67,8 @@ struct LockView {
 /// Fails if this host can reach two clusters, which could each grant the same lock. See
 /// compare_clusters() for that error.
 [[nodiscard]] Result<void> check_one_cluster(Etcd& etcd);
+/// Adds a hint to a kIo error that has none.
+[[nodiscard]] Error with_outage_advice(Error error);
 
 /// The locks of the whole pool, for display and for health checks.
 struct PoolLocks {
