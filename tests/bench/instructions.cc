@@ -72,33 +72,14 @@ struct Cost {
 };
 using Costs = std::array<Cost, kOperations.size()>;
 
-/// Settings that apply to BUILD's daemon but not to the baseline.
-struct ExtraSettings {
-  std::vector<std::string> options{};  ///< Additional daemon options.
-  /// Shell command to run alongside the daemon; $1 is the daemon's directory.
-  std::string command{};
-};
-
 /// A daemon and its supervisor running under callgrind.
 class ProfiledDaemon {
  public:
-  ProfiledDaemon(const std::filesystem::path& build, const ExtraSettings& extra)
-      : process_(command(build, extra.options)),
+  explicit ProfiledDaemon(const std::filesystem::path& build)
+      : process_(command(build)),
         client_(connect_when_ready(process_, directory_.path() / "run" / "socket",
                                    directory_.path() / "log")),
-        pid_(std::to_string(vxs::support::daemon_of(process_.pid()))) {
-    if (extra.command.empty()) return;
-    sidecar_.emplace(Command{{"/bin/sh", "-c", extra.command, "sh", directory_.path()},
-                             {},
-                             directory_.path() / "sidecar"});
-  }
-
-  /// Throws BenchError if the sidecar command has exited.
-  void check_sidecar() {
-    if (!sidecar_ || sidecar_->running()) return;
-    throw BenchError("the --sidecar command exited: " +
-                     vxs::support::contents(directory_.path() / "sidecar"));
-  }
+        pid_(std::to_string(vxs::support::daemon_of(process_.pid()))) {}
 
   [[nodiscard]] Client& client() { return client_; }
 
@@ -117,9 +98,8 @@ class ProfiledDaemon {
  private:
   [[nodiscard]] std::string profile() const { return directory_.path() / "profile"; }
 
-  Command command(const std::filesystem::path& build, const std::vector<std::string>& options) {
+  Command command(const std::filesystem::path& build) {
     Command command = vxenstored_command(directory_.path(), build);
-    command.arguments.insert(command.arguments.end(), options.begin(), options.end());
     // The seccomp filter would also apply to valgrind. It adds no instructions in user space.
     command.arguments.insert(command.arguments.end(), {"--confinement", "off"});
     const std::vector<std::string> callgrind{"/usr/bin/valgrind",
@@ -201,12 +181,11 @@ class ProfiledDaemon {
   Process process_;
   Client client_;
   std::string pid_;  ///< Of the daemon. A restarted daemon has no profile, so a crash is an error.
-  std::optional<Process> sidecar_;
   unsigned dump_count_ = 0;
 };
 
-Costs measure(const std::filesystem::path& build, unsigned operations, const ExtraSettings& extra) {
-  ProfiledDaemon daemon(build, extra);
+Costs measure(const std::filesystem::path& build, unsigned operations) {
+  ProfiledDaemon daemon(build);
   Client& client = daemon.client();
   for (const char* path : kPaths) client.call(write_request(path, fresh_value()));
   Costs costs;
@@ -220,7 +199,6 @@ Costs measure(const std::filesystem::path& build, unsigned operations, const Ext
     // Ignore files with less than one instruction per operation: they were only run by timers.
     std::erase_if(costs[i].files, [&](const auto& file) { return file.second < operations; });
   }
-  daemon.check_sidecar();
   return costs;
 }
 
@@ -300,25 +278,18 @@ int main(int argc, char** argv) {
   app.add_flag("--files", files, "List the source files that each operation executes");
   app.add_option("--limit", limit,
                  "Exit with 1 if the instruction ratio to BASELINE exceeds this value");
-  ExtraSettings extra;
-  app.add_option("--vxenstored-option", extra.options,
-                 "Pass an additional option to BUILD's daemon")
-      ->allow_extra_args(false);
-  app.add_option("--sidecar", extra.command,
-                 "Run a shell command alongside BUILD's daemon; $1 is the daemon's directory");
   try {
     vxs::cli11::parse(app, argc, argv);
     vxs::support::require_package("valgrind", "command -v valgrind");
     vxs::support::require_large_shared_memory();
-    const Costs costs = measure(build, operations, extra);
+    const Costs costs = measure(build, operations);
     if (files) print_files(costs);
     if (baseline.empty()) {
       print_costs(costs);
       return 0;
     }
-    const Costs expected = std::filesystem::is_directory(baseline)
-                               ? measure(baseline, operations, {})
-                               : read_costs(baseline);
+    const Costs expected = std::filesystem::is_directory(baseline) ? measure(baseline, operations)
+                                                                   : read_costs(baseline);
     return compare(expected, costs, limit) ? 0 : 1;
   } catch (const CLI::ParseError& error) {
     return app.exit(error) == 0 ? 0 : 2;

@@ -12,6 +12,7 @@
 #include <memory>
 
 #include "tests/crash/failing_disk.hh"
+#include "tests/integration/daemon/app/quorum/replicator.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/history/repository.hh"
@@ -352,11 +353,16 @@ TEST_F(HistoryFault, Bug_FreesFullJournalEvenWithSmallSizeLimit) {
   support::reserve_shared_memory();
   const support::TempDir config_dir("/dev/shm");
   const std::string config = config_dir.path() + "/vxenstored.toml";
-  // Only a replicated journal can reach this limit before a regular checkpoint is due.
-  std::ofstream(config) << "journal-max-size = '4M'\n[replication]\njournal = true\n";
-  daemon_ = std::make_unique<VxenstoredProcess>(
-      VxenstoredOptions{.args = {"--config", config}, .parent_dir = "/dev/shm"});
-  client_ = std::make_unique<WireClient>(daemon_->socket_path());
+  // Only an HA store can reach this limit before a regular checkpoint is due.
+  std::ofstream(config) << "journal-max-size = '4M'\n";
+  daemon_ = std::make_unique<VxenstoredProcess>(VxenstoredOptions{.parent_dir = "/dev/shm"});
+  ASSERT_EQ(daemon_->terminate(), 0);
+  fs::remove_all(daemon_->state_dir());
+  RemoteStore remote;
+  Replicator replicator(remote, daemon_->dir());
+  daemon_->options().args = {"--config", config, "--ha-store", "--journal-dir",
+                             daemon_->dir() + "/journal"};
+  restart();
   ASSERT_EQ(write_next(), "");
   expect_history_catches_up();
   const std::string packs = daemon_->history_dir() + "/objects/pack";
@@ -372,6 +378,7 @@ TEST_F(HistoryFault, Bug_FreesFullJournalEvenWithSmallSizeLimit) {
   EXPECT_EQ(write_until_rejected(1000), "ENOSPC");
   expect_writes_resume();
   expect_acknowledged_writes();
+  daemon_->kill9();  // before its replicator
 }
 
 }  // namespace

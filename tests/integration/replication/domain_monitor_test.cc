@@ -37,18 +37,15 @@ void check_tracks_vms(FakeMachine& machine, const std::string& socket) {
   // The monitor must ignore dom0 and a VM that is only partially set up.
   ASSERT_EQ(write(toolstack, "/local/domain/7/name", "later"), "");
   ASSERT_EQ(write(toolstack, "/local/domain/0/name", "Domain-0"), "");
-  DomainMonitor monitor({"name", "control/shutdown"});
+  DomainMonitor monitor;
   ASSERT_TRUE(wait_for_domains(monitor, [](const Domains& domains) {
-    return domains.size() == 1 && domains.at(5).vm == "/vm/x" &&
-           domains.at(5).nodes == std::map<std::string, std::string>{{"name", "web"}};
+    return domains.size() == 1 && domains.at(5).vm == "/vm/x" && domains.at(5).name == "web";
   }));
   EXPECT_EQ(monitor.daemon_status().unreachable_since, "");
   start_vm(machine.machine(), toolstack, 6, "x", "db");
-  ASSERT_EQ(write(toolstack, "/local/domain/5/control/shutdown", std::string(200, 'x')), "");
+  ASSERT_EQ(write(toolstack, "/local/domain/5/name", std::string(200, 'x')), "");
   ASSERT_TRUE(wait_for_domains(monitor, [](const Domains& domains) {
-    const auto& nodes = domains.at(5).nodes;
-    return domains.size() == 2 && nodes.contains("control/shutdown") &&
-           nodes.at("control/shutdown").size() == 128;
+    return domains.size() == 2 && domains.at(5).name.size() == 128;
   }));
   // block-pool attaches a disk.
   const std::string backend = "/local/domain/0/backend/vbd/6/51712";
@@ -86,7 +83,7 @@ TEST(DomainMonitorTest, TracksVmsOnVxenstoredAcrossCrash) {
   FakeMachine machine;
   VxenstoredProcess daemon({.machine = machine.dir()});
   check_tracks_vms(machine, daemon.socket_path());
-  DomainMonitor monitor({"name"});
+  DomainMonitor monitor;
   ASSERT_TRUE(
       wait_for_domains(monitor, [](const Domains& domains) { return domains.size() == 1; }));
   daemon.kill9();
@@ -104,7 +101,7 @@ TEST(DomainMonitorTest, ScansOncePerSecondUnderContinuousWrites) {
   setenv("XENSTORED_PATH", daemon.socket_path().c_str(), 1);
   WireClient toolstack(daemon.socket_path());
   start_vm(machine.machine(), toolstack, 5, "x", "web");
-  DomainMonitor monitor({"name"});
+  DomainMonitor monitor;
   int scans = 0;
   const auto end_time = std::chrono::steady_clock::now() + std::chrono::milliseconds(2'500);
   // On a loaded machine, the first scan may take longer.

@@ -2,10 +2,8 @@
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
-#include <csignal>
 #include <cstdlib>
 #include <ctime>
-#include <fstream>
 #include <functional>
 
 #include "replication/vms/pool_reader.hh"
@@ -92,7 +90,7 @@ class PoolFaults : public testing::Test {
     return puts;
   }
   static replication::VmEntry vm(int host, int domid, const std::string& name) {
-    return {uuid(host, domid), static_cast<std::uint32_t>(domid), {}, {{"name", name}}};
+    return {uuid(host, domid), static_cast<std::uint32_t>(domid), {}, name};
   }
   void put(Puts puts) { ASSERT_EQ(client_->commit({.puts = std::move(puts)}).error, ""); }
   CompletedProcess pool(std::vector<std::string> arguments) {
@@ -110,76 +108,30 @@ class PoolFaults : public testing::Test {
   std::string output(const std::string& name) const {
     return support::contents(dir_.path() + "/" + name);
   }
-  std::uint64_t database_size() const {
-    const std::string status =
-        run_program({"env", "ETCDCTL_API=3", "etcdctl", "--command-timeout=50s", "--endpoints",
-                     etcd_.addresses()[0], "endpoint", "status", "--write-out=json"})
-            .out;
-    return std::stoull(status.substr(status.find("\"dbSize\":") + 9));
-  }
 
   support::TempDir dir_;
   EtcdCluster etcd_{1};
   std::unique_ptr<replication::Etcd> client_ = etcd_.connect_with_retries();
 };
 
-TEST_F(PoolFaults, GuestCannotFillEtcdThroughJournal) {
-  const std::string config = dir_.path() + "/toml";
-  std::ofstream(config) << "[replication]\njournal = true\n";
+TEST_F(PoolFaults, GuestsValuesNeverReachEtcdDespiteRemovedOptions) {
   support::FakeMachine machine;
-  const support::VxenstoredProcess host(
-      {.args = {"--config", config}, .parent_dir = "/dev/shm", .machine = machine.dir()});
+  const support::VxenstoredProcess host({.machine = machine.dir()});
   support::WireClient toolstack(host.socket_path());
   start_vm(machine.machine(), toolstack, 1, uuid(1, 1), "tenant");
-  const std::vector<std::string> options{"--journal", "--journal-dir", host.journal_dir(),
-                                         "--budget", "8MiB"};
-  auto mirror = start_mirror("host-a", host.socket_path(), options);
-  const auto open = [&](const std::string& path) {
-    return pool({"open", "host-a", "--", "xenstore-read", path});
-  };
-  ASSERT_TRUE(support::eventually([&] { return open("/local/domain/1/name").out == "tenant\n"; }))
-      << output("host-a");
   support::FakeGuest guest(machine.machine(), 1);
-  const auto leader_key = [&] {
-    const auto page = client_->read({.from = replication::leader_key_name("host-a")});
-    return replication::parse_leader_key(page.value().keys.at(0).value).value();
-  };
-  for (int i = 1; i <= 20'000; ++i) {  // five times the budget
-    ASSERT_EQ(support::write(guest, "data", fmt::format("{:<2000}", i)), "");
-    if (i % 250 != 0) continue;
-    // Let the mirror keep up, so that it spends its budget instead of skipping at once.
-    ASSERT_TRUE(support::eventually([&] {
-      const replication::LeaderKey key = leader_key();
-      return key.is_throttled || key.seq >= static_cast<Seq>(i);
-    }));
-  }
-  EXPECT_TRUE(support::eventually([&] {
-    return output("host-a").find("the journal exceeds its etcd budget") != std::string::npos &&
-           pool({}).out.find("throttled by its budget") != std::string::npos;
-  })) << output("host-a");
-  // The copy skips to a checkpoint from late in the flood, and the daemon can recover from it.
-  EXPECT_TRUE(support::eventually([&] {
-    return std::atoi(open("/local/domain/1/data").out.c_str()) > 10'000;
-  })) << open("/local/domain/1/data").err;
-  start_vm(machine.machine(), toolstack, 2, uuid(1, 2), "later");
-  EXPECT_TRUE(support::eventually([&] { return pool({"vms", "later"}).exit_code == 0; }));
-  EXPECT_THAT(pool({"--json"}).out, HasSubstr(R"("host_reachable":true,"state":"mirroring")"));
-  // A throttled mirror stops cleanly, and its successor does not start with a new budget.
-  mirror.signal(SIGTERM);
-  EXPECT_EQ(mirror.wait(support::kDefaultTimeout), 0) << output("host-a");
-  const replication::LeaderKey stopped = leader_key();
-  EXPECT_EQ(stopped.state, replication::LeaderKey::State::kStopped);
-  mirror = start_mirror("host-a", host.socket_path(), options);
+  for (const char* node : {"data", "control/shutdown", "attr/vif/0/ipv4/0"})
+    ASSERT_EQ(support::write(guest, node, "secret"), "");
+  const auto mirror = start_mirror("host-a", host.socket_path(),
+                                   {"--journal", "--journal-dir", host.journal_dir(), "--budget",
+                                    "8MiB", "--vm-keys", "data", "name"});
   ASSERT_TRUE(support::eventually([&] {
-    const replication::LeaderKey key = leader_key();
-    return key.term > stopped.term && key.heartbeat > 3;
-  }));
-  EXPECT_GE(leader_key().journal_bytes, stopped.journal_bytes);
-  const std::uint64_t size = database_size();
-  fmt::print("etcd has {} bytes, and {} are accounted for\n", size,
-             stopped.journal_bytes + stopped.vm_bytes);
-  EXPECT_GT(size, 2u << 20);
-  EXPECT_LE(size, 8u << 20);
+    return pool({"vms", "tenant"}).exit_code == 0;
+  })) << output("host-a");
+  for (const std::string option : {"--journal", "--journal-dir", "--budget", "--vm-keys"})
+    EXPECT_THAT(output("host-a"), HasSubstr("warning: " + option + " has been removed"));
+  const auto page = client_->read({.from = "/", .to = "0"}).value();
+  for (const auto& key : page.keys) EXPECT_THAT(key.value, Not(HasSubstr("secret"))) << key.key;
 }
 
 TEST_F(PoolFaults, GarbageInOneHostsKeysIsOneUnreadableRow) {
@@ -215,7 +167,6 @@ TEST_F(PoolFaults, GarbageInOneHostsKeysIsOneUnreadableRow) {
     EXPECT_THAT(vms.err, HasSubstr("duplicate VM web"));  // the garbage does not hide it
     EXPECT_EQ(pool({"vms", "--host", "host-z"}).exit_code, 0);
     EXPECT_EQ(pool({"vms", "mail"}).exit_code, 3);
-    EXPECT_THAT(pool({"open", "host-a"}).err, HasSubstr("no journal records"));
   }
   put({{"/vxs/vm/host-z/last-boot", "7"}});
   EXPECT_THAT(pool({"vms", "--last-boot"}).err, HasSubstr("host-z is unreadable"));

@@ -1,5 +1,4 @@
-// Tests the mirroring of a host's own store and the `vxs pool` commands that use the mirror, with
-// real daemons and a real etcd.
+// Tests a host's heartbeat, `vxs pool bootstrap` and the command line, with a real etcd.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
@@ -8,11 +7,13 @@
 #include <regex>
 #include <set>
 
+#include "replication/leader/leader_key.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 #include "tests/system/etcd/etcd_cluster.hh"
+#include "tests/system/etcd/ha_host.hh"
 #include "tests/system/etcd/replicate.hh"
 
 namespace vxs::test {
@@ -32,52 +33,50 @@ class Pool : public testing::Test {
     ASSERT_FALSE(reply.is_error()) << reply.error();
   }
   support::ChildProcess start_mirror(const std::string& host = "host-a") {
-    return start_replicate(
-        etcd_.addresses(), host,
-        {"mirror", "--journal", "--interval", "100ms", "--journal-dir", host_.journal_dir()},
-        host_.dir() + "/mirror.log");
+    return start_replicate(etcd_.addresses(), host, {"mirror", "--interval", "100ms"},
+                           host_.dir() + "/mirror.log");
   }
   std::string mirror_log() const { return support::contents(host_.dir() + "/mirror.log"); }
   CompletedProcess pool(std::vector<std::string> arguments) {
     arguments.insert(arguments.begin(), "pool");
     return run_pool(replicate_command(etcd_.addresses(), "host-b", arguments));
   }
-  // Reads `path` from the mirror in etcd. Returns an empty string if the read fails.
-  std::string read_mirror(const std::string& path, const std::string& store = "host-a") {
-    return pool({"open", store, "--", "xenstore-read", path}).out;
+  // Reads `path` from the HA store, which a new host serves for the duration of the call.
+  std::string read_ha_store(const std::string& path) {
+    HaHost host(etcd_, "reader");
+    CompletedProcess read;
+    EXPECT_TRUE(eventually([&] {
+      read = run_program({"env", "XENSTORED_PATH=" + host.socket(), "xenstore-read", path});
+      return read.exit_code == 0;
+    })) << host.log();
+    host.replicator().signal(SIGTERM);
+    EXPECT_EQ(host.replicator().wait(support::kDefaultTimeout), 0);
+    return read.out;
+  }
+  // Returns a key with term 0 if the store does not exist.
+  replication::LeaderKey leader_key(const std::string& store = "host-a") {
+    const auto page = etcd_.connect_with_retries()->read(replication::leader_request(store));
+    return replication::parse_leader_reply(store, page.value())
+        .value()
+        .value_or(replication::LeaderKey());
+  }
+  bool reaches_term(std::uint64_t term) {
+    return eventually([&] {
+      const replication::LeaderKey key = leader_key();
+      return key.term >= term && key.heartbeat > 1;
+    });
   }
 
   EtcdCluster etcd_{1};
   support::VxenstoredProcess host_;
 };
 
-TEST_F(Pool, OpensLatestStateOfCrashedHost) {
-  const auto mirror = start_mirror();
-  write("/vm/web1", "running");
-  const std::string large(3'000, 'x');
-  for (int i = 0; i < 300; ++i) write(fmt::format("/large/{}", i), large);
-  write("/vm/web1", "final contents");
-  ASSERT_TRUE(eventually([&] { return read_mirror("/vm/web1") == "final contents\n"; }))
-      << mirror_log();
-  host_.kill9();
-  EXPECT_EQ(read_mirror("/large/299"), large + "\n");
-  EXPECT_THAT(pool({"open", "host-a", "--", "vxs", "log", "-n", "1"}).out,
-              HasSubstr("write /vm/web1"));
-}
-
 TEST_F(Pool, MirrorResumesAfterRestart) {
   auto mirror = start_mirror();
-  write("/a", "1");
-  ASSERT_TRUE(eventually([&] { return read_mirror("/a") == "1\n"; })) << mirror_log();
+  ASSERT_TRUE(reaches_term(1)) << mirror_log();
   mirror.kill9();
-  write("/a", "2");
   mirror = start_mirror();
-  ASSERT_TRUE(eventually([&] { return read_mirror("/a") == "2\n"; })) << mirror_log();
-  // Restarting the daemon changes the files in its journal directory.
-  host_.kill9();
-  host_.restart();
-  write("/a", "3");
-  ASSERT_TRUE(eventually([&] { return read_mirror("/a") == "3\n"; })) << mirror_log();
+  ASSERT_TRUE(reaches_term(2)) << mirror_log();
   mirror.signal(SIGTERM);
   EXPECT_EQ(mirror.wait(support::kDefaultTimeout), 0) << mirror_log();
   EXPECT_THAT(pool({}).out, HasSubstr("stopped"));
@@ -85,16 +84,15 @@ TEST_F(Pool, MirrorResumesAfterRestart) {
 
 TEST_F(Pool, MirrorRecoversFromEtcdOutageAndDataLoss) {
   const auto mirror = start_mirror();
-  write("/a", "1");
-  ASSERT_TRUE(eventually([&] { return read_mirror("/a") == "1\n"; })) << mirror_log();
+  ASSERT_TRUE(reaches_term(1)) << mirror_log();
   etcd_.member(0).kill9();
-  write("/a", "2");
   etcd_.restart(0);
-  ASSERT_TRUE(eventually([&] { return read_mirror("/a") == "2\n"; })) << mirror_log();
+  const replication::LeaderKey before = leader_key();
+  ASSERT_TRUE(eventually([&] { return leader_key() != before; })) << mirror_log();
   const auto client = etcd_.connect_with_retries();
   ASSERT_EQ(client->commit({.deleted_prefixes = {"/vxs/"}, .puts = {}}).outcome,
             replication::CommitResult::Outcome::kCommitted);
-  ASSERT_TRUE(eventually([&] { return read_mirror("/a") == "2\n"; })) << mirror_log();
+  ASSERT_TRUE(reaches_term(2)) << mirror_log();
 }
 
 // Regression test: when etcd was full, each successful read cleared the write error, so the error
@@ -104,9 +102,7 @@ TEST(FullEtcd, Bug_ReportsFullDatabaseAlthoughReadsSucceed) {
   etcd.fill();
   const support::VxenstoredProcess host({.parent_dir = "/dev/shm"});
   const std::string log = host.dir() + "/mirror.log";
-  const auto mirror =
-      start_replicate(etcd.addresses(), "host-a",
-                      {"mirror", "--journal", "--journal-dir", host.journal_dir()}, log);
+  const auto mirror = start_replicate(etcd.addresses(), "host-a", {"mirror"}, log);
   EXPECT_TRUE(eventually([&] {
     const std::string text = support::contents(log);
     return text.find("database space exceeded") != std::string::npos;
@@ -117,19 +113,13 @@ TEST_F(Pool, RejectsSecondMirrorWithSameName) {
   const auto mirror = start_mirror();
   ASSERT_TRUE(eventually([&] { return pool({}).out.find(" mirroring ") != std::string::npos; }))
       << mirror_log();
-  const support::VxenstoredProcess other({.parent_dir = "/dev/shm"});
   // Use a long interval, so that the second mirror sees a heartbeat from the first mirror in time.
   // After five of its own intervals without one, it would acquire the leader key instead of
   // failing.
-  const CompletedProcess second = run_program(replicate_command(
-      etcd_.addresses(), "host-a",
-      {"mirror", "--journal", "--interval", "2s", "--journal-dir", other.journal_dir()}));
+  const CompletedProcess second =
+      run_program(replicate_command(etcd_.addresses(), "host-a", {"mirror", "--interval", "2s"}));
   EXPECT_EQ(second.exit_code, 1);
   EXPECT_THAT(second.err, HasSubstr("store 'host-a' is already being mirrored by host-a"));
-  const CompletedProcess same_journal = run_program(replicate_command(
-      etcd_.addresses(), "host-a", {"mirror", "--journal", "--journal-dir", host_.journal_dir()}));
-  EXPECT_EQ(same_journal.exit_code, 3);
-  EXPECT_THAT(same_journal.err, HasSubstr("is in use by pid"));
 }
 
 TEST_F(Pool, BootstrapOverwritesOnlyWithReplace) {
@@ -137,28 +127,17 @@ TEST_F(Pool, BootstrapOverwritesOnlyWithReplace) {
   const std::vector<std::string> bootstrap{"bootstrap", "ha", "--journal-dir", host_.journal_dir()};
   const CompletedProcess first = pool(bootstrap);
   ASSERT_EQ(first.exit_code, 0) << first.err;
-  EXPECT_EQ(read_mirror("/a", "ha"), "1\n");
   write("/a", "2");
   const CompletedProcess second = pool(bootstrap);
   EXPECT_EQ(second.exit_code, 1);
   EXPECT_THAT(second.err, HasSubstr("use --replace 1 to overwrite it"));
-  EXPECT_EQ(read_mirror("/a", "ha"), "1\n");
-  EXPECT_EQ(
-      pool({"bootstrap", "ha", "--replace", "1", "--journal-dir", host_.journal_dir()}).exit_code,
-      0);
-  EXPECT_EQ(read_mirror("/a", "ha"), "2\n");
+  EXPECT_EQ(read_ha_store("/a"), "1\n");
+  EXPECT_EQ(pool({"bootstrap", "ha", "--replace", std::to_string(leader_key("ha").term),
+                  "--journal-dir", host_.journal_dir()})
+                .exit_code,
+            0);
+  EXPECT_EQ(read_ha_store("/a"), "2\n");
   EXPECT_THAT(pool({"--json"}).out, HasSubstr(R"("store":"ha")"));
-}
-
-TEST_F(Pool, OpenPropagatesExitStatusAndCleansUp) {
-  write("/a", "1");
-  ASSERT_EQ(pool({"bootstrap", "one", "--journal-dir", host_.journal_dir()}).exit_code, 0);
-  const CompletedProcess result =
-      pool({"open", "one", "--", "sh", "-c", "echo $XENSTORED_RUNDIR; exit 7"});
-  EXPECT_EQ(result.exit_code, 7);
-  ASSERT_THAT(result.out, HasSubstr("/vxs-pool."));
-  EXPECT_FALSE(std::ifstream(result.out.substr(0, result.out.size() - 1) + "/log"));
-  EXPECT_EQ(pool({"open", "none"}).exit_code, 1);
 }
 
 TEST_F(Pool, RunsAsVxsSubcommand) {
@@ -170,10 +149,8 @@ TEST_F(Pool, RunsAsVxsSubcommand) {
   const CompletedProcess bootstrap = run_program({"vxs", "--config", config, "pool", "bootstrap",
                                                   "one", "--journal-dir", host_.journal_dir()});
   ASSERT_EQ(bootstrap.exit_code, 0) << bootstrap.err;
-  EXPECT_EQ(
-      run_pool({"vxs", "--config", config, "pool", "open", "one", "--", "xenstore-ls", "-f", "/a"})
-          .out,
-      "/a/b = \"c d\"\n");
+  EXPECT_THAT(run_pool({"vxs", "--config", config, "pool", "vms", "--host", "none"}).err,
+              HasSubstr("run 'vxs --config " + config + " pool' to list"));
   EXPECT_THAT(run_pool({"vxs", "--config", config, "--json", "pool"}).out,
               HasSubstr(R"("host":"host-c")"));
   // An invalid setting does not prevent a query.
@@ -243,6 +220,10 @@ TEST(ReplicateOptions, AcceptsEveryKeyOfTheExampleFile) {
   example.erase(0, example.find("\n[replication]"));
   std::ofstream(dir.path() + "/toml")
       << std::regex_replace(example, std::regex("\n#([a-z])"), "\n$1");
+  const CompletedProcess check =
+      run_program({"vxenstored", "--check-config", "--config", dir.path() + "/toml"});
+  EXPECT_EQ(check.exit_code, 0) << check.err;
+  EXPECT_THAT(check.out + check.err, testing::Not(HasSubstr("warning")));
   // The CA is read after the whole configuration, and before any connection is made.
   EXPECT_THAT(run_program({"vxs", "--config", dir.path() + "/toml", "pool", "status", "--etcd",
                            "https://127.0.0.1:1", "--ca", "/etc"})
@@ -261,17 +242,19 @@ TEST(ReplicateOptions, ReportsUsageErrors) {
   EXPECT_THAT(usage_error({"pool", "release", "a", "--disk", ""}), HasSubstr("invalid disk ''"));
   EXPECT_THAT(usage_error({"--name", "a", "pool", "create", "127.0.0.1"}),
               HasSubstr("unexpected option before 'create'"));
-  EXPECT_THAT(usage_error({"--etcd", "http://127.0.0.1", "pool", "open", "a/b/c"}),
+  EXPECT_THAT(usage_error({"--etcd", "http://127.0.0.1", "pool", "bootstrap", "a/b/c"}),
               HasSubstr("invalid name 'a/b/c'"));
   EXPECT_THAT(usage_error({"--etcd", "http://10.0.0.1", "pool"}), HasSubstr("use https"));
   EXPECT_THAT(usage_error({"pool", "vsm"}),
-              HasSubstr("unknown command 'vsm': expected one of status, vms, watch, open"));
+              HasSubstr("unknown command 'vsm': expected one of status, vms, watch"));
   EXPECT_THAT(usage_error({}), HasSubstr("missing command: expected one of mirror, serve, pool"));
   EXPECT_THAT(usage_error({"pool", "vms", "--hots"}),
               HasSubstr("unknown option '--hots'\nUsage: vxs pool vms [OPTIONS] [PATTERN]\n"));
   EXPECT_THAT(usage_error({"pool", "vms", "a", "b"}), HasSubstr("unexpected argument 'b'"));
   EXPECT_THAT(usage_error({"pool", "vms", "--host"}), HasSubstr("missing value for --host"));
-  EXPECT_THAT(usage_error({"pool", "open"}), HasSubstr("STORE is required\nUsage: vxs pool open "));
+  EXPECT_THAT(usage_error({"pool", "bootstrap"}),
+              HasSubstr("STORE is required\nUsage: vxs pool bootstrap "));
+  EXPECT_THAT(usage_error({"pool", "open", "a", "--", "vxs", "log"}), HasSubstr("vxs --host"));
   EXPECT_THAT(usage_error({"serve", "--ttl", "1000"}),
               HasSubstr("--ttl: invalid value '1000': expected a duration from 500ms to 10m"));
 }
@@ -287,6 +270,9 @@ TEST(ReplicateOptions, AppliesDropInsAndNamesThemInErrors) {
     return run_program({"vxenstored-replicate", "--config", main_file, "mirror"}).err;
   };
   EXPECT_THAT(error_with("replication.etcd = []\n"), HasSubstr("this host is not in a pool"));
+  EXPECT_THAT(error_with("[replication]\netcd = []\nbudget = 1\n"),
+              testing::ContainsRegex(
+                  "warning: .*:3: 'replication.budget' has been removed.*not in a pool"));
   EXPECT_THAT(error_with("replication.already-fenced = true\n"), HasSubstr("unknown key"));
   EXPECT_THAT(error_with("[ha-store]\nttl = 1500\n"),
               HasSubstr(drop_in + ":2: ha-store.ttl: invalid value '1500': expected a duration"));

@@ -81,7 +81,7 @@ class PoolVms : public testing::Test {
         replication::CommitResult::Outcome::kCommitted);
   }
   static replication::VmEntry long_running_vm(const char* uuid, const std::string& name) {
-    return {.uuid = uuid, .domid = 7, .since = timestamp_ago(1'000), .nodes = {{"name", name}}};
+    return {.uuid = uuid, .domid = 7, .since = timestamp_ago(1'000), .name = name};
   }
 
   TempDir dir_;
@@ -252,7 +252,6 @@ TEST_F(PoolVms, OutageOfEtcdIsNotAnEmptyList) {
   ASSERT_TRUE(prints(kWeb));
   etcd_.member(0).kill9();
   EXPECT_EQ(pool({"vms"}).exit_code, 3);
-  EXPECT_EQ(pool({"open", "host-a"}).exit_code, 3);
   ASSERT_TRUE(prints("vxenstored-replicate: "));
   watch.signal(SIGTERM);
   EXPECT_EQ(watch.wait(kDefaultTimeout), 0);

@@ -298,7 +298,7 @@ TEST_F(LeaderTest, RejectsUnknownKeyFormatAndLeavesItUnchanged) {
     etcd_.keys().erase(leader_key_name("s"));
     put(name, "format=3 host=a id=1 term=1 state=resigned");
     const auto revision = etcd_.read({.from = name})->revision;
-    Mirror mirror(b_.env, b_.options());
+    Mirror mirror(b_.options());
     Bootstrap bootstrap(b_.env, b_.options(), 1);
     b_.start();
     run({&b_}, 2 * kTtl);
@@ -578,34 +578,30 @@ TEST_F(LeaderTest, HandsOverToNamedSuccessorOrElseToAnyMember) {
 }
 
 TEST_F(LeaderTest, MirrorCannotUseNameOfHaStore) {
-  Mirror mirror(b_.env, b_.options());
+  Mirror mirror(b_.options());
   EXPECT_THAT(b_.run(mirror, kTtl).value_or(""), HasSubstr("as an HA store: choose another name"));
 }
 
-TEST_F(LeaderTest, CommitsQueuedChangesWithOrWithoutJournal) {
+TEST_F(LeaderTest, MirrorDeletesOldJournalAndCommitsQueuedChanges) {
   std::optional<Mirror> mirror;
-  const auto start = [&](const std::string& journal_dir) {
+  const auto start = [&] {
     ReplicatorOptions options = b_.options();
     options.store = "b";
-    options.journal_dir = journal_dir;
-    mirror.emplace(b_.env, options);
+    mirror.emplace(options);
     EXPECT_EQ(b_.run(*mirror, milliseconds(50)), std::nullopt);
     ASSERT_TRUE(mirror->is_active());
   };
   const auto value = [&](const std::string& key) { return etcd_.read({.from = key})->keys; };
-  b_.journal.begin_segment(1, 11);
-  b_.journal.append(1, "one");
-  start("/d");
-  b_.journal.append(2, "two");
+  const std::string chunk = "/vxs/store/b/journal/segment-0000000001/0000000000";
+  ASSERT_EQ(etcd_.commit({.puts = {{chunk, "secret"}}}).error, "");
+  start();
+  EXPECT_TRUE(value(chunk).empty());
   mirror->queue_changes({.deleted_prefixes = {}, .puts = {{"/x", "1"}, {"/y", "2"}}});
   mirror->resign();
   EXPECT_EQ(b_.run(*mirror, milliseconds(50)), "exited");
   EXPECT_EQ(value("/x").at(0).value, "1");
-  EXPECT_EQ(mirror->key().seq, 2u);  // the last record was uploaded too
 
-  b_.leader_marker.reset();
-  start("");
-  EXPECT_EQ(value("/vxs/store/b/journal/segment-0000000001/0000000000").size(), 0u);
+  start();
   mirror->queue_changes({.deleted_prefixes = {"/x"}, .puts = {}});
   EXPECT_TRUE(mirror->has_queued_changes());
   EXPECT_EQ(b_.run(*mirror, milliseconds(5)), std::nullopt);

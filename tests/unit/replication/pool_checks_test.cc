@@ -49,7 +49,7 @@ class PoolChecks : public testing::Test {
   VmEntry& run_vm(const std::string& host, const std::string& name = "web1",
                   std::int64_t age = kDay) {
     return store(host).vms.emplace_back(
-        VmEntry{"u", 1, format_timestamp(snapshot_.time - age), {{"name", name}}, {"d"}});
+        VmEntry{"u", 1, format_timestamp(snapshot_.time - age), name, {"d"}});
   }
   Holder& lock(const std::string& host, Holder::State state = Holder::State::kRunning) {
     auto& holders = pool_.locks.table.try_emplace("d", Holders()).first->second;
@@ -171,7 +171,7 @@ TEST_F(PoolChecks, CancelledMigrationIsFoundFromTheLockOrTheVmList) {
   pool_.locks.table.clear();
   EXPECT_EQ(after(1), "migration-unfinished");
   EXPECT_THAT(message(), HasSubstr("(dom1) on c is the receiver"));
-  store("c").vms[0].nodes["name"] = "web1--migratedaway";
+  store("c").vms[0].name = "web1--migratedaway";
   EXPECT_EQ(after(4), "migration-unfinished");
 }
 

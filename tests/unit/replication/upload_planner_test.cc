@@ -1,5 +1,5 @@
 // Tests UploadPlanner and JournalRestorer. However the journal directory changes, etcd must hold a
-// valid journal after every transaction, and that journal must contain all records that the mirror
+// valid journal after every transaction, and that journal must contain all records that the planner
 // reports as replicated.
 #include "replication/journal/upload_planner.hh"
 
@@ -26,10 +26,10 @@ class UploadPlannerTest : public testing::Test {
  protected:
   // Commits one batch. Returns false if there was nothing to upload.
   bool step() {
-    const auto batch = mirror_->next();
+    const auto batch = planner_->next();
     EXPECT_TRUE(batch.has_value());
     if (batch->empty()) {
-      mirror_->confirm();
+      planner_->confirm();
       return false;
     }
     std::size_t bytes = 0;
@@ -42,13 +42,13 @@ class UploadPlannerTest : public testing::Test {
     EXPECT_EQ(
         etcd_.commit({.deleted_prefixes = batch->deleted_prefixes, .puts = batch->puts}).outcome,
         replication::CommitResult::Outcome::kCommitted);
-    mirror_->confirm();
+    planner_->confirm();
     return true;
   }
   void upload_all() {
     while (step()) {
     }
-    EXPECT_TRUE(mirror_->is_complete());
+    EXPECT_TRUE(planner_->is_complete());
   }
   // Restores the journal into a separate directory, as a new leader would.
   replication::RestoreResult restore_journal() {
@@ -67,7 +67,7 @@ class UploadPlannerTest : public testing::Test {
   store::test::FaultEnv env_;
   FakeEtcd etcd_;
   JournalBuilder journal_{env_, "/d"};
-  std::optional<UploadPlanner> mirror_{std::in_place, env_, "/d", kPrefix};
+  std::optional<UploadPlanner> planner_{std::in_place, env_, "/d", kPrefix};
 };
 
 TEST_F(UploadPlannerTest, RestoredFilesMatchOriginals) {
@@ -78,7 +78,7 @@ TEST_F(UploadPlannerTest, RestoredFilesMatchOriginals) {
   }
   journal_.checkpoint(50, 5, std::string(200'000, 'c'));
   upload_all();
-  EXPECT_EQ(mirror_->seq(), 100u);
+  EXPECT_EQ(planner_->seq(), 100u);
   const auto restored = restore_journal();
   EXPECT_EQ(restored.seq, 100u);
   EXPECT_EQ(restored.files, 2u);
@@ -98,11 +98,11 @@ TEST_F(UploadPlannerTest, UploadsRecordsAheadOfIncompleteCheckpoint) {
   journal_.append(1, "x");
   journal_.checkpoint(1, 5, std::string(1'000'000, 'c'));
   ASSERT_TRUE(step());
-  EXPECT_EQ(mirror_->seq(), 1u);
-  EXPECT_FALSE(mirror_->is_complete());
+  EXPECT_EQ(planner_->seq(), 1u);
+  EXPECT_FALSE(planner_->is_complete());
   journal_.append(2, "y");
   ASSERT_TRUE(step());
-  EXPECT_EQ(mirror_->seq(), 2u);
+  EXPECT_EQ(planner_->seq(), 2u);
   // The partially uploaded checkpoint must not be restored.
   EXPECT_EQ(restore_journal().files, 1u);
   upload_all();
@@ -114,14 +114,14 @@ TEST_F(UploadPlannerTest, LargeRecordCountsOnlyWhenFullyUploaded) {
   journal_.append(1, "x");
   journal_.append(2, std::string(1'000'000, 'y'));
   ASSERT_TRUE(step());
-  EXPECT_EQ(mirror_->seq(), 1u);
+  EXPECT_EQ(planner_->seq(), 1u);
   const auto restored = restore_journal();
   EXPECT_EQ(restored.seq, 1u);
   // The published length ends at the last complete record.
   EXPECT_EQ(store::decode_published_length(restored_segment(1)),
             store::kSegmentHeaderBytes + store::frame_bytes(1));
   upload_all();
-  EXPECT_EQ(mirror_->seq(), 2u);
+  EXPECT_EQ(planner_->seq(), 2u);
   EXPECT_EQ(restore_journal().seq, 2u);
 }
 
@@ -134,10 +134,10 @@ TEST_F(UploadPlannerTest, DeletesSegmentOnlyAfterCheckpointIsUploaded) {
   journal_.checkpoint(2, 5, std::string(300'000, 'c'));
   journal_.remove(store::segment_name(1));
   do {
-    EXPECT_GE(restore_journal().seq, mirror_->seq());
+    EXPECT_GE(restore_journal().seq, planner_->seq());
     EXPECT_TRUE(etcd_.keys().contains("/j/segment-0000000001/0000000000"));
     ASSERT_TRUE(step());
-  } while (!mirror_->is_complete());
+  } while (!planner_->is_complete());
   EXPECT_FALSE(etcd_.keys().contains("/j/segment-0000000001/0000000000"));
   EXPECT_EQ(restore_journal().files, 2u);
 }
@@ -145,7 +145,7 @@ TEST_F(UploadPlannerTest, DeletesSegmentOnlyAfterCheckpointIsUploaded) {
 TEST_F(UploadPlannerTest, RewrittenCheckpointDoesNotReplaceCompleteUpload) {
   journal_.checkpoint(7, 5, std::string(100'000, 'c'));
   upload_all();
-  EXPECT_EQ(mirror_->seq(), 7u);
+  EXPECT_EQ(planner_->seq(), 7u);
   journal_.checkpoint(7, 6, std::string(120'000, 'd'));
   EXPECT_FALSE(step());
   EXPECT_EQ(restore_journal().seq, 7u);
@@ -158,7 +158,7 @@ TEST_F(UploadPlannerTest, RewrittenCheckpointDoesNotReplaceCompleteUpload) {
   EXPECT_EQ(content("/r/" + store::checkpoint_name(9)), content("/d/" + store::checkpoint_name(9)));
 }
 
-TEST_F(UploadPlannerTest, NewMirrorResumesFromUploadedChunks) {
+TEST_F(UploadPlannerTest, NewPlannerResumesFromUploadedChunks) {
   journal_.begin_segment(1, 11);
   for (Seq seq = 1; seq <= 50; ++seq) {
     journal_.append(seq, std::string(5'000, 'a'));
@@ -167,13 +167,13 @@ TEST_F(UploadPlannerTest, NewMirrorResumesFromUploadedChunks) {
   journal_.checkpoint(50, 5, std::string(500'000, 'c'));
   step();
   journal_.append(51, "b");
-  mirror_.emplace(env_, "/d", kPrefix);
+  planner_.emplace(env_, "/d", kPrefix);
   const auto keys =
       etcd_.read({.from = kPrefix, .to = "/j0", .limit = 0, .revision = 0, .keys_only = true});
-  ASSERT_TRUE(mirror_->resume_from(keys->keys).has_value());
+  ASSERT_TRUE(planner_->resume_from(keys->keys).has_value());
   ASSERT_TRUE(step());
   // All earlier records were already in etcd, so only the last chunk is resent.
-  EXPECT_EQ(mirror_->seq(), 51u);
+  EXPECT_EQ(planner_->seq(), 51u);
   EXPECT_EQ(restore_journal().seq, 51u);
   upload_all();
   EXPECT_EQ(restored_segment(1), content("/d/" + store::segment_name(1)));
@@ -194,8 +194,8 @@ TEST_F(UploadPlannerTest, RestoreRejectsUnknownKeysAndMissingChunks) {
             "cannot restore segment-0000000001 from etcd: data is missing at offset 0");
 }
 
-// Applies all of the daemon's journal operations in random order and restarts the mirror at random
-// points. After every transaction, a restore must yield the records that the mirror reports as
+// Applies all of the daemon's journal operations in random order and restarts the planner at random
+// points. After every transaction, a restore must yield the records that the planner reports as
 // replicated.
 TEST_F(UploadPlannerTest, RestoreFindsReplicatedRecordsAfterRandomOperations) {
   for (std::uint32_t seed = 0; seed < 30; ++seed) {
@@ -203,7 +203,7 @@ TEST_F(UploadPlannerTest, RestoreFindsReplicatedRecordsAfterRandomOperations) {
     std::mt19937 random(seed);
     env_ = {};
     etcd_.keys().clear();
-    mirror_.emplace(env_, "/d", kPrefix);
+    planner_.emplace(env_, "/d", kPrefix);
     std::uint64_t segment = 1;
     Seq seq = 0, checkpoint_seq = 0;
     std::vector<std::pair<std::uint64_t, Seq>> segments{{1, 0}};
@@ -228,17 +228,17 @@ TEST_F(UploadPlannerTest, RestoreFindsReplicatedRecordsAfterRandomOperations) {
         checkpoint_seq = seq;
       }
       if (roll == 14) {
-        mirror_.emplace(env_, "/d", kPrefix);
+        planner_.emplace(env_, "/d", kPrefix);
         ASSERT_TRUE(
-            mirror_->resume_from(etcd_.read({.from = kPrefix, .to = "/j0"})->keys).has_value());
+            planner_->resume_from(etcd_.read({.from = kPrefix, .to = "/j0"})->keys).has_value());
       }
       if (roll > 14) step();
       if (roll > 17) {
-        ASSERT_GE(restore_journal().seq, mirror_->seq());
+        ASSERT_GE(restore_journal().seq, planner_->seq());
       }
     }
     upload_all();
-    EXPECT_EQ(mirror_->seq(), seq);
+    EXPECT_EQ(planner_->seq(), seq);
     EXPECT_EQ(restore_journal().seq, seq);
   }
 }

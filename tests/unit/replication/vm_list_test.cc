@@ -15,7 +15,7 @@ using testing::SizeIs;
 
 std::string uuid(int number) { return fmt::format("00000000-0000-0000-0000-{:012}", number); }
 DomainNodes web(int number, std::string name = "web") {
-  return {.vm = "/vm/" + uuid(number), .nodes = {{"name", std::move(name)}}};
+  return {.vm = "/vm/" + uuid(number), .name = std::move(name)};
 }
 std::string json(const std::string& name, std::uint32_t domid, const std::string& since) {
   return fmt::format(R"({{"domid":{},"name":"{}","since":"{}"}})", domid, name, since);
@@ -26,7 +26,7 @@ class VmListTest : public testing::Test {
   // Applies all pending changes of `list` to `etcd_`. Returns the number of transactions needed.
   int commit(VmList& list) {
     int transactions = 0;
-    for (Batch batch = list.next(); !batch.empty(); batch = list.next(), ++transactions) {
+    for (Batch batch = list.next({}); !batch.empty(); batch = list.next({}), ++transactions) {
       EXPECT_LE(batch.deleted_prefixes.size() + batch.puts.size(), 100u);
       for (const std::string& key : batch.deleted_prefixes) EXPECT_EQ(etcd_.erase(key), 1u);
       for (const auto& put : batch.puts) etcd_[put.key] = put.value;
@@ -53,7 +53,7 @@ TEST_F(VmListTest, PublishesAddedRenamedAndRemovedVms) {
   commit(list_);
   EXPECT_EQ(value(uuid(1)), json("web", 5, "t1"));
   list_.update({{5, web(1, "www")}, {6, web(2, "db")}}, "t2");
-  const Batch renamed = list_.next();
+  const Batch renamed = list_.next({});
   EXPECT_THAT(renamed.deleted_prefixes, IsEmpty());
   ASSERT_THAT(renamed.puts, SizeIs(1));
   EXPECT_EQ(renamed.puts[0].key, "/vxs/vm/a/" + uuid(1));
@@ -78,7 +78,7 @@ TEST_F(VmListTest, RestartResetsStartTimeAndNonVmDomainsAreIgnored) {
   list_.load({});
   list_.update({{5, web(1)}}, "t1");
   // The old and new domains exist together briefly.
-  list_.update({{5, web(1)}, {7, web(1)}, {8, {.vm = "/vm/x", .nodes = {}}}, {9, {}}}, "t2");
+  list_.update({{5, web(1)}, {7, web(1)}, {8, {.vm = "/vm/x", .name = {}}}, {9, {}}}, "t2");
   list_.update({{7, web(1)}}, "t3");
   commit(list_);
   EXPECT_EQ(value(uuid(1)), R"({"domid":7,"first-since":"t1","name":"web","since":"t2"})");
@@ -109,7 +109,7 @@ TEST_F(VmListTest, RebootMovesPreviousVmsToLastBootKey) {
   ASSERT_TRUE(last_boot);
   EXPECT_EQ(last_boot->boot_id, "boot2");
   ASSERT_THAT(last_boot->vms, SizeIs(2));
-  EXPECT_EQ(last_boot->vms[1].name(), "db");
+  EXPECT_EQ(last_boot->vms[1].name, "db");
   EXPECT_EQ(last_boot->vms[1].since, "t1");
   EXPECT_THAT(etcd_, SizeIs(1));
   const std::string list = value("last-boot");
@@ -128,7 +128,7 @@ TEST_F(VmListTest, RepeatedRebootsKeepLastNonEmptyList) {
     commit(list);
     std::vector<std::string> names;
     const LastBoot last_boot = parse_last_boot(value("last-boot")).value();
-    for (const VmEntry& vm : last_boot.vms) names.push_back(vm.name());
+    for (const VmEntry& vm : last_boot.vms) names.push_back(vm.name);
     return names;
   };
   EXPECT_THAT(boot("1", {{5, web(1)}, {6, web(2, "db")}}), IsEmpty());
@@ -198,15 +198,51 @@ TEST_F(VmListTest, ToleratesUnknownAndMalformedKeys) {
   EXPECT_EQ(value("unknown-future-key"), "x");
 }
 
-TEST_F(VmListTest, EscapesGuestValuesAndLimitsLastBootSize) {
-  VmEntry vm{.uuid = uuid(1), .domid = 5, .since = "t1", .nodes = {}};
-  vm.nodes = {{"domid", "7"}, {"name", "a\"},\xff\x1b[31m\n"}};
+TEST_F(VmListTest, DropsGuestValuesOfOlderVersion) {
+  const std::string old = R"({"data/key":"secret","domid":5,"name":"web","since":"t1"})";
+  for (const char* boot : {"boot1", "boot2"}) {
+    etcd_ = {{"/vxs/vm/a/" + uuid(1), old},
+             {"/vxs/vm/a/last-boot",
+              fmt::format(R"({{"boot":"boot1","vms":{{"{}":{}}}}})", uuid(2), old)}};
+    VmList list("a", boot);
+    list.load(keys());
+    commit(list);
+    for (const auto& [key, text] : etcd_) {
+      EXPECT_THAT(text, testing::HasSubstr(json("web", 5, "t1"))) << key;
+    }
+  }
+}
+
+TEST_F(VmListTest, RebootLoopsNeitherFillEtcdNorHideOtherVms) {
+  list_.load({});
+  Domains domains;
+  std::size_t bytes = 0;
+  int last_update = 0;
+  std::uint32_t domid = 0;
+  for (int second = 0; second < 600; ++second) {  // the time for which etcd keeps old values
+    const Time now = std::chrono::seconds(second);
+    ASSERT_LE(second - last_update, 10);
+    if (!list_.accepts_domains(now)) continue;
+    last_update = second;
+    domains.clear();
+    for (int i = 0; i < 20; ++i) (domains[++domid] = web(i)).disks = {std::string(3'000, 'd')};
+    list_.update(domains, format_timestamp(second));
+    const Batch batch = list_.next(now);
+    ASSERT_GE(batch.puts.size(), domains.size());
+    for (const auto& put : batch.puts) bytes += put.key.size() + put.value.size();
+  }
+  EXPECT_LT(bytes, 6u << 20);
+}
+
+TEST_F(VmListTest, EscapesNamesAndLimitsLastBootSize) {
+  VmEntry vm{.uuid = uuid(1), .domid = 5, .since = "t1", .name = {}};
+  vm.name = "a\"},\xff\x1b[31m\n";
   vm.pool_disks = {"d"};
   const auto parsed = parse_vm(vm.uuid, vm_to_json(vm));
   ASSERT_TRUE(parsed);
   EXPECT_EQ(parsed->pool_disks, vm.pool_disks);
   EXPECT_EQ(parsed->domid, 5u);
-  EXPECT_EQ(parsed->name(), "a\"},\xEF\xBF\xBD\x1b[31m\n");
+  EXPECT_EQ(parsed->name, "a\"},\xEF\xBF\xBD\x1b[31m\n");
   EXPECT_EQ(vm_to_json(vm).find('\n'), std::string::npos);
   LastBoot last_boot{.boot_id = "b", .vms = std::vector<VmEntry>(5'000, vm)};
   for (int i = 0; i < 5'000; ++i) last_boot.vms[static_cast<std::size_t>(i)].uuid = uuid(i);
@@ -224,7 +260,7 @@ PoolStore host(std::string name, std::int64_t heartbeat_age, std::vector<VmEntry
           .read_at = parse_timestamp(leader.time).value() + heartbeat_age};
 }
 VmEntry vm(int number, std::string name, std::string since) {
-  return {.uuid = uuid(number), .domid = 5, .since = std::move(since), .nodes = {{"name", name}}};
+  return {.uuid = uuid(number), .domid = 5, .since = std::move(since), .name = std::move(name)};
 }
 
 TEST(PoolVms, FindsDuplicateOnReachableHostsUnlessMigrating) {

@@ -25,7 +25,7 @@ CHANGES = ["pin add new", "pin rm kept", "redact --yes /tool/a", "restore /tool 
 LOCAL_CHANGES = ["fsck --repair", "git tag new"]
 HOST_QUERIES = ["export out", "quota", "metrics", "wait /tool", "top requests", "top transactions"]
 HOST_CHANGES = ["import out", "stop"]
-POOL_QUERIES = ["pool", "pool status", "pool vms", "pool watch", "pool open", "pool locks"]
+POOL_QUERIES = ["pool", "pool status", "pool vms", "pool watch", "pool locks"]
 POOL_CHANGES = [f"pool {name}" for name in
                 "release transfer recover bootstrap create add join remove renew backup restore".split()]
 OTHERS = ["ingest", "web", "help", "version"]

@@ -2,7 +2,6 @@
 # after: create
 # shellcheck shell=bash
 #: on host-a
-printf '%s\n' '[replication]' 'journal = true' >/etc/vxenstored/vxenstored.d/20-journal.toml
 run systemctl restart vxenstored-replicate
 run systemctl reload vxenstored
 run create_web1

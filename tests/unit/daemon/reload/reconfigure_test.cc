@@ -69,7 +69,6 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
                                                           {"history.guest-burst", "'65537K'"},
                                                           {"xen", "'off'"},
                                                           {"confinement", "false"},
-                                                          {"replication.journal", "true"},
                                                           {"keep-orphans", "true"},
                                                           {"large-directory-replies", "true"},
                                                           {"history.enabled", "false"},
@@ -92,7 +91,7 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
     if (!std::regex_search(line, match, std::regex("^#([a-z-]+) = "))) continue;
     const std::string name = table + match[1].str();
     const bool is_replicator_key = table == "replication." || table == "ha-store.";
-    if (is_replicator_key && name != "replication.journal") continue;
+    if (is_replicator_key) continue;
     example_keys.insert(name);
     const auto value = changed_values.find(name);
     const Config next =

@@ -41,7 +41,7 @@ TEST_F(QuorumTest, RecoveredRecordsAreNotInitiallyDurable) {
   EXPECT_EQ(w.journal->durable_seq(), 0U);
 }
 
-// The mirror's last transaction may end at any byte. Records beyond that point were never
+// The leader's last transaction may end at any byte. Records beyond that point were never
 // acknowledged.
 TEST_F(QuorumTest, CopyEndingInsideRecordRecoversEarlierRecordsInAnyBoot) {
   Workload w(env, small_options(/*needs_quorum=*/true), 3);

@@ -106,7 +106,7 @@ TEST_F(RecoveryTest, CorruptByteInMappedSegmentIsDetectedOrHarmless) {
   }
 }
 
-// The mirror of a host's journal may end at any byte, but the host's own files cannot.
+// A journal that was restored from etcd may end at any byte, but local files cannot.
 TEST_F(RecoveryTest, IncompleteLastRecordIsAcceptedOnlyInCopyFromAnotherBoot) {
   Workload w(env, small_options(), 3);
   fill(w, 40);
