@@ -62,6 +62,7 @@ Json vm_json(const VmEntry& vm, const PoolStore& host, const OtherHosts& other_h
           {"start_time", parse_timestamp(vm.since) ? Json(vm.since) : Json()},
           {"duplicate_hosts", others == other_hosts.end() ? Json::array() : Json(others->second)},
           {"disks", vm.disks},
+          {"values", vm.name.empty() ? Json::object() : Json{{"name", vm.name}}},
           {"removed", false}};
 }
 

@@ -30,6 +30,7 @@ Json store_json(const PoolStore& store) {
           {"term", store.leader ? Json(leader.term) : Json()},
           {"xenstore_version", or_null(store.xenstore.version)},
           {"xenstore_unreachable_since", time(store.xenstore.unreachable_since)},
+          {"throttled", false},  // obsolete, but part of pool_store/v1
           {"error", or_null(store.error)}};
 }
 

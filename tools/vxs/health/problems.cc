@@ -345,7 +345,7 @@ class ProblemFinder {
           fmt::format("The filesystem of {} is full or not a tmpfs. The supervisor holds {} of the "
                       "journal in memory.",
                       health_.journal_dir, format_size(overflow)),
-          "Xenstore is unaffected, but 'vxs export', a rollback and the journal mirror do not "
+          "Xenstore is unaffected, but 'vxs export' and a rollback do not "
           "work. "
           "Free some space; the journal then moves back automatically.");
     } else if (space.total != 0 && space.free + bytes < limit) {
