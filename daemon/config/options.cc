@@ -548,8 +548,8 @@ std::optional<EarlyExit> check_config(int argc, const char* const* argv,
       return entry.key.starts_with(table + '.');
     };
     if (std::ranges::none_of(*assignments, is_in_table)) continue;
-    text += fmt::format("{}note: [{}] was not checked; vxenstored-replicate validates it\n", prefix,
-                        table);
+    text += fmt::format("{}note: [{}] was not checked in full; vxenstored-replicate validates it\n",
+                        prefix, table);
   }
   text += prefix + "configuration is valid (" + file_names(config->files) + ")\n";
   return EarlyExit{text, 0};

@@ -206,6 +206,7 @@ Result<Location> Source::locate(StateDirAccess access, const Result<client::Stat
   found.control_domid = config.control_domid;
   found.is_in_pool = has_etcd_endpoints(config.files);
   found.config_error = config::fault_of(config.files);
+  found.pool_error = config.pool_error;
   found.config_option = common_.config;
   if (access == StateDirAccess::kAvoid) return found;
   if (common_.names_history()) VXS_TRY(check_plain_files(found.history_dir));

@@ -36,6 +36,7 @@ struct Location {
   DomId store_domid = 0, control_domid = 0;
   bool is_in_pool = false;                    ///< The configuration has etcd endpoints.
   std::optional<std::string> config_error{};  ///< The first error in the files.
+  std::string pool_error{};                   ///< See Config::pool_error.
   std::string config_option;                  ///< The file that --config names, if any.
 };
 enum class StateDirAccess : std::uint8_t {

@@ -137,7 +137,12 @@ class ProblemFinder {
   void check_configuration() {
     const auto at_start = health_.daemon ? health_.daemon->config_error : std::nullopt;
     const auto& current = health_.location.config_error;
-    if (!at_start && !current) return;
+    if (!at_start && !current) {
+      if (health_.location.pool_error.empty()) return;
+      return add("config-invalid", "The configuration is invalid: " + health_.location.pool_error,
+                 "Correct or remove the key. Until then, this host cannot lock disks or start the "
+                 "pool's services.");
+    }
     const std::string& file = health_.location.config_option;
     add("config-invalid",
         current ? "The configuration is invalid: " + *current

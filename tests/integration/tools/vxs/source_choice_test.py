@@ -140,6 +140,14 @@ class SourceChoiceTest(unittest.TestCase):
         for command in CHANGES + LOCAL_CHANGES + HOST_CHANGES + POOL_CHANGES:
             self.expect(f"vxs --config bad.toml {command}", (2,), "max-sise")
 
+    def test_status_reports_a_misspelt_pool_key_but_not_a_removed_one(self):
+        self.start_daemon()
+        for key, meant in ("replication.intervall", "replication.interval"), ("ha-store.tll", "ha-store.ttl"):
+            (self.directory / "my.toml").write_text(f'{key} = "2s"\n')
+            self.expect("vxs --config my.toml status --json", (1,), f"did you mean '{meant}'")
+        (self.directory / "my.toml").write_text("replication.journal = true\n")
+        self.assertNotIn("config-invalid", self.expect("vxs --config my.toml status --json", (0, 1)))
+
     def test_a_query_waits_for_a_new_history(self):
         self.start_daemon(publish=False)
         self.expect("vxs log /tool/a", text="live")
