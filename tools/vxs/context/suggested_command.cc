@@ -3,22 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cctype>
 
 namespace vxs::tools {
 namespace {
 
 constexpr std::string_view kQuotedProgram = "'vxs ";
 constexpr std::string_view kQuotedUnset = "'env -u VXS_REPOSITORY ";
-
-/// Like find(), but ignores a quote within a word, such as a VM's name.
-std::size_t find_command(std::string_view text, std::string_view start, std::size_t from = 0) {
-  std::size_t open = text.find(start, from);
-  while (open != std::string_view::npos && open != 0 &&
-         std::string_view(" \n(").find(text[open - 1]) == std::string_view::npos)
-    open = text.find(start, open + 1);
-  return open;
-}
 
 /// Returns the position after the quote that closes the one at `open`, or the size of `text`.
 std::size_t quoted_command_end(std::string_view text, std::size_t open) {
@@ -38,22 +28,6 @@ std::size_t quoted_command_end(std::string_view text, std::size_t open) {
 }
 
 }  // namespace
-
-std::string shell_word(std::string_view word) {
-  if (word.empty()) return "\"\"";
-  const bool is_printable = std::ranges::all_of(word, [](char c) { return c >= ' ' && c <= '~'; });
-  std::string quoted;
-  for (const char c : word) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (std::isalnum(byte) != 0 ||
-        std::string_view("%+,-./:@_").find(c) != std::string_view::npos) {
-      quoted += c;
-    } else {
-      quoted += is_printable ? fmt::format("\\{}", c) : fmt::format("\\{:03o}", byte);
-    }
-  }
-  return is_printable ? quoted : "$'" + quoted + '\'';
-}
 
 std::string instance_operand(DomId domid, Seq seq) { return fmt::format("dom{}@{}", domid, seq); }
 

@@ -10,13 +10,10 @@
 #include <string_view>
 
 #include "protocol/ids.hh"
+#include "store/base/shell_text.hh"
 #include "tools/vxs/context/source_options.hh"
 
 namespace vxs::tools {
-
-/// Quotes `word` for a shell, if necessary. The result is printable ASCII, so Output does not alter
-/// it. It uses backslashes where possible, because a suggested command is itself in quotes.
-[[nodiscard]] std::string shell_word(std::string_view word);
 
 /// Returns "dom7@161", which selects the same VM after its name or domid has been reused.
 /// REQUIRES: the VM's domain path existed at `seq`.
