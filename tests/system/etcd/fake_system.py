@@ -15,6 +15,7 @@ import sys
 import time
 
 UNIT_DIRS = [pathlib.Path(os.environ["VXS_SOURCE_DIR"], "systemd"), pathlib.Path("/lib/systemd/system")]
+ENABLED = pathlib.Path("/etc/enabled-units")
 TIMEOUT = 90  # systemd's default for starting and stopping a service
 
 
@@ -85,14 +86,24 @@ def main():
         case ["scp", *files, target]:
             for file in files:
                 shutil.copy(file, pathlib.Path.home().parent / target.rstrip(":"))
-        case ["systemctl", "enable", "--now", unit] | ["systemctl", "start", unit]:
+        case ["systemctl", "enable", "--now", unit]:
+            (ENABLED / unit).mkdir(parents=True, exist_ok=True)
             start(unit)
+        case ["systemctl", "start", unit]:
+            start(unit)
+        case ["systemctl", "default"]:
+            for path in sorted(ENABLED.glob("*")):
+                start(path.name)
         case ["systemctl", "restart" | "try-restart" as verb, *units]:
             for unit in units:
                 if verb == "restart" or is_running(unit):
                     stop(unit)
                     start(unit)
-        case ["systemctl", "disable", "--now", *units] | ["systemctl", "stop", *units]:
+        case ["systemctl", "disable", "--now", *units]:
+            for unit in units:
+                shutil.rmtree(ENABLED / unit, ignore_errors=True)
+                stop(unit)
+        case ["systemctl", "stop", *units]:
             for unit in units:
                 stop(unit)
         case ["systemctl", "is-active", unit]:

@@ -9,6 +9,7 @@ import pathlib
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -24,20 +25,26 @@ class Machine:
     def __init__(self, name, address, directory):
         self.home = directory / name
         self.home.mkdir()
-        (self.home / ".boot").write_text(f"{uuid.uuid4()}\n")
+        self.name, self.address = name, address
+        subprocess.run("cp -a /etc .etc && rm -rf .etc/etcd .etc/vxenstored && mkdir -m 755 .lib",
+                       shell=True, cwd=self.home, check=True)
         path = [directory / "bin", BUILD / "daemon", BUILD / "replication", BUILD / "tools",
                 os.path.dirname(shutil.which("etcd"))]
         self.environment = {key: value for key, value in os.environ.items() if "SAN_" in key} | {
             "PATH": ":".join([*map(str, path), "/usr/sbin:/usr/bin:/sbin:/bin"]),
             "HOME": str(self.home), "VXS_SOURCE_DIR": str(SOURCE)}
+        self.power_on()
+
+    def power_on(self):
+        """Keeps /etc and /var/lib from the previous boot, and starts the enabled units."""
+        name, address, directory = self.name, self.address, self.home.parent
+        (self.home / ".boot").write_text(f"{uuid.uuid4()}\n")
         self.process = subprocess.Popen(
             ["unshare", "--mount", "--net", "--uts", "sh", "-ec", f"""
              hostname {name}
-             cp -a /etc {self.home}/.etc
              mount --bind {self.home}/.etc /etc
-             rm -rf /etc/etcd /etc/vxenstored
              mount -t tmpfs -o mode=755 tmpfs /run
-             mount -t tmpfs -o mode=755 tmpfs /var/lib
+             mount --bind {self.home}/.lib /var/lib
              mount --bind {self.home}/.boot /proc/sys/kernel/random/boot_id
              mkdir -p /etc/vxenstored/disks /run/xenstored
              echo ready
@@ -46,8 +53,10 @@ class Machine:
             assert output.readline() == b"ready\n"
         link = f"v{self.process.pid}"
         subprocess.run(f"ip link add {link} master {directory.name} up type veth peer name eth0 "
-                       f"netns {self.process.pid}".split(), check=True)
+                       f"address 02:00:{socket.inet_aton(address).hex(':')} netns {self.process.pid}".split(),
+                       check=True)
         self.check(f"ip link set lo up; ip address add {address}/24 dev eth0; ip link set eth0 up")
+        self.check("systemctl default")
 
     def run(self, script):
         """Runs a script. Exported variables persist, as in one shell session."""
