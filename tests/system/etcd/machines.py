@@ -16,19 +16,21 @@ import tempfile
 import time
 import uuid
 
+from aged_store import copy_aged_store
+
 SOURCE = pathlib.Path(__file__).resolve().parents[3]
 BUILD = pathlib.Path(os.environ["VXS_BUILD_DIR"])
 TIMEOUT = 120
 
 
 class Machine:
-    def __init__(self, name, address, directory):
+    def __init__(self, name, address, directory, build=BUILD):
         self.home = directory / name
         self.home.mkdir()
         self.name, self.address = name, address
         subprocess.run("cp -a /etc .etc && rm -rf .etc/etcd .etc/vxenstored && mkdir -m 755 .lib",
                        shell=True, cwd=self.home, check=True)
-        path = [directory / "bin", BUILD / "daemon", BUILD / "replication", BUILD / "tools",
+        path = [directory / "bin", build / "daemon", build / "replication", build / "tools",
                 os.path.dirname(shutil.which("etcd"))]
         self.environment = {key: value for key, value in os.environ.items() if "SAN_" in key} | {
             "PATH": ":".join([*map(str, path), "/usr/sbin:/usr/bin:/sbin:/bin"]),
@@ -57,6 +59,13 @@ class Machine:
                        check=True)
         self.check(f"ip link set lo up; ip address add {address}/24 dev eth0; ip link set eth0 up")
         self.check("systemctl default")
+
+    def start_xenstore(self, xen="off", variables=""):
+        """The first start continues the aged store."""
+        if not (state := self.home / ".lib/vxenstored").exists():
+            copy_aged_store(state)
+        self.check(f"{variables} vxenstored --no-fork --xen {xen} >/run/vxenstored.log 2>&1 & "
+                   "echo $! >/run/vxenstored.pid")
 
     def run(self, script):
         """Runs a script. Exported variables persist, as in one shell session."""

@@ -43,7 +43,7 @@ class PoolTest(unittest.TestCase):
         shutil.rmtree(self.directory / name, ignore_errors=True)
         machine = self.machines[name] = Machine(name, ADDRESSES[name], self.directory)
         self.addCleanup(machine.power_off)
-        machine.check("vxenstored --no-fork --xen off >/run/vxenstored.log 2>&1 & echo $! >/run/vxenstored.pid")
+        machine.start_xenstore()
         return machine
 
     def power_off(self, name):
