@@ -25,7 +25,8 @@ enum class LossCause : std::uint8_t {
   kOtherLeader,
   kReplaced,  ///< The repository was moved aside, deleted, or replaced with an older copy.
   kOtherState,
-  kReport,  ///< `vxs report` left the period out, or its original already lacked it.
+  kReport,     ///< `vxs report` left the period out, or its original already lacked it.
+  kNotCopied,  ///< A copy has not fetched the period yet, or has no space for it.
 };
 
 enum class LossKind : std::uint8_t {
@@ -60,8 +61,9 @@ inline constexpr auto kLossInfo = std::to_array<LossInfo>({
     {LossKind::kUnexpectedGap, "replaced", "the repository was removed or replaced"},
     {LossKind::kUnexpectedGap, "other-state", "the repository held the history of another state"},
     {LossKind::kRemoval, "report", "not in this report"},
+    {LossKind::kRemoval, "not-copied", "not in this copy"},
 });
-static_assert(kLossInfo.size() == static_cast<std::size_t>(LossCause::kReport) + 1);
+static_assert(kLossInfo.size() == static_cast<std::size_t>(LossCause::kNotCopied) + 1);
 
 // A `Reason:` can combine one of these with the reason of a cause, separated by "; ".
 inline constexpr std::string_view kRebootReason = "host rebooted";
