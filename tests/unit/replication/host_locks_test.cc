@@ -540,7 +540,7 @@ TEST_F(PoolLock, ReleaseOutlastsEveryEarlierBackupInAnyOrderOfReports) {
     std::filesystem::remove_all((round < 3 ? b : c).machine.state_dir);
     restore(backups[round % 3]);
     if (round % 2 == 0) a.sync();
-    EXPECT_EQ(b.sync() + c.sync(), "");
+    for (const Node* node : {&b, &c, &b}) EXPECT_EQ(node->sync(), "");
     EXPECT_THAT(a.attach(kRestore), HasSubstr("may have changed")) << round;
     sync_all();
   }
