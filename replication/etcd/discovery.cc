@@ -13,9 +13,9 @@ namespace vxs::replication {
 namespace {
 
 constexpr const char* kTwoClustersHint =
-    "on each machine that has not joined again since the pool was restored, run 'systemctl disable "
-    "--now vxenstored-etcd', and then repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' for "
-    "it. With your own etcd, stop the obsolete cluster, or correct 'etcd' in [replication]";
+    "after a restore, run 'systemctl disable --now vxenstored-etcd' on each member of the old "
+    "cluster, and then repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' for it. With your "
+    "own etcd, stop the obsolete cluster, or correct 'etcd' in [replication]";
 
 std::string format_etcd_url(const EtcdUrl& url) {
   return (url.tls ? "https://" : "http://") + url.target;
