@@ -61,6 +61,7 @@ class Host:
         shutil.copy(SOURCE / "replication/locks/block-pool", self.dir)
         write_script(self.dir / "block", 'exit "${BLOCK_STATUS:-0}"')
         write_script(self.dir / "vxenstored-replicate",
+                     f'export XENSTORED_PATH={self.dir}/socket\n'
                      f'exec {REPLICATE} --config {self.dir}/config.toml "$@"')
         for toolstack in ("xl", "other-toolstack"):
             write_script(self.dir / toolstack, TOOLSTACK)
@@ -153,6 +154,16 @@ class Hotplug(unittest.TestCase):
         self.start(self.a, "xl create", 1)
         self.a.remove(command, 1, "--pss-")
         self.expect("a saved")
+
+    def test_detached_disk_stays_locked_while_qemu_has_it_open(self):
+        self.assertEqual(self.a.add("xl create", 1), "")
+        self.a.node("/local/domain/0/device-model/1").touch()
+        self.a.node("/local/domain/1/image/device-model-pid").write_text(str(os.getpid()))
+        with open(self.a.disk):
+            self.a.remove("xl block-detach", 1, "-b----")
+        self.assertIn("in use by", self.b.add("xl create", 1))
+        self.a.remove("xl block-detach", 1, "-b----")
+        self.assertEqual(self.b.add("xl create", 1), "")
 
     def test_only_a_successful_restore_ends_a_saved_lock(self):
         self.save("xl -vvv -f sav web1 image")
