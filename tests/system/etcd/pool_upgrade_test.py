@@ -1,0 +1,192 @@
+#!/usr/bin/python3
+"""Upgrades a pool of 0.3.0 one host at a time, as docs/how-to/pool.md describes.
+
+VXS_OLD_BUILD_DIR is a build of 0.3.0, whose programs age the stores and create the pool.
+`tests/long upgrade` runs this test.
+"""
+
+import concurrent.futures
+import contextlib
+import itertools
+import os
+import pathlib
+import re
+import shutil
+import threading
+import unittest
+
+from aged_store import DAYS, age
+from machines import BUILD, SOURCE, Machine, create_network, isolate
+from pool_guide_test import ADDRESSES, HA_SOCKET, ROOT, lock
+from simulated_host import SimulatedHost
+from wire_client import Type, WireClient
+
+OLD_BUILD = pathlib.Path(os.environ["VXS_OLD_BUILD_DIR"]).resolve()
+OLD_SOURCE = (OLD_BUILD / "replication/pool-setup").resolve().parents[2]
+SECRET = "unredacted-password"
+CONFIG = """xen = "off"
+[replication]
+journal = true
+budget = "32MiB"
+vm-keys = ["data/note"]
+[ha-store]
+name = "ha"
+ttl = "5s"
+"""
+
+
+def install(host, build, source):
+    """Replaces the programs, also for the services that are already running, and the units."""
+    host.check(f"ln -sfn {build} .build; export VXS_SOURCE_DIR={source}")
+
+
+def connect(host, path):
+    client = WireClient()
+    client.connect(f"/proc/{host.process.pid}/root{path}")
+    return client
+
+
+def unlock(number):
+    return f"vxenstored-replicate lock detach vbd/{number}/51712"
+
+
+def age_ha_store(host):
+    """Writes until the first records have left the journal."""
+    def write(path):
+        with connect(host, "/run/vxenstored-ha/socket") as client:
+            for number in range(1000):
+                client.call(Type.WRITE, path, f"{number:<100}")
+    with concurrent.futures.ThreadPoolExecutor(30) as pool:
+        list(pool.map(write, (f"/busy/{number}" for number in range(30))))
+
+
+class RollingUpgrade(unittest.TestCase):
+    def setUp(self):
+        directory = create_network()
+        self.addCleanup(shutil.rmtree, directory)
+        self.hosts = []
+        self.numbers = itertools.count(100)
+        self.written = []  # the acknowledged writes to the HA store
+        with SimulatedHost(OLD_BUILD) as aged:
+            age(aged)
+            aged.shut_down()
+            for name in ("host-a", "host-b", "host-c", "host-d"):
+                host = Machine(name, ADDRESSES[name], directory)
+                self.addCleanup(host.power_off)
+                self.hosts.append(host)
+                self.set_up_host(host, aged.state)
+
+    def set_up_host(self, host, state):
+        host.check("export PATH=~/.build/daemon:~/.build/replication:~/.build/tools:$PATH")
+        install(host, OLD_BUILD, OLD_SOURCE)
+        host.check(f"""echo '{CONFIG}' >/etc/vxenstored/vxenstored.toml
+            cp -a {state} /var/lib/vxenstored
+            vxenstored --no-fork >/run/vxenstored.log 2>&1 &""")
+        host.wait_for(f"xenstore-write /vm/x/vncpasswd {SECRET} /name {host.name}; echo done", "^done")
+        first = self.hosts[0]
+        if host is first:
+            host.check(f"vxs pool create {host.address}")
+        else:
+            first.check(f"vxs pool add {host.name} {host.address}; scp {host.name}.join {host.name}:")
+            host.check(f"vxs pool join {host.name}.join")
+
+    def mirrored_hosts(self):
+        keys = self.hosts[0].check(f"{ROOT} get --prefix --keys-only /vxs/store/host-")
+        return set(re.findall("/(host-.)/journal/", keys))
+
+    def count_secrets(self):
+        return int(self.hosts[0].check(f"{ROOT} get --prefix / >dump; grep -ac {SECRET} dump || true"))
+
+    def use_pool(self, host):
+        """Locks and unlocks a disk, and writes to the HA store. Returns whether the write succeeded."""
+        number = next(self.numbers)
+        host.check(f"{lock(number)}; {unlock(number)}")
+        # A failover can fail the write that is in progress.
+        if host.run(f"{HA_SOCKET} xenstore-write /written/{number} x").returncode:
+            return False
+        self.written.append(str(number))
+        return True
+
+    @contextlib.contextmanager
+    def load_from(self, host):
+        stop = threading.Event()
+
+        def work():
+            while not stop.is_set():
+                self.assertTrue(self.use_pool(host) or self.use_pool(host), "two writes failed in a row")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            worker = pool.submit(work)
+            try:
+                yield
+            finally:
+                stop.set()
+            worker.result()
+
+    def upgrade(self, host):
+        with connect(host, "/run/xenstored/socket") as client:
+            client.call(Type.CONTROL, "live-update", "-f", BUILD / "daemon/vxenstored")
+            self.assertEqual(client.call(Type.CONTROL, "live-update", "-s"), "OK")
+        host.wait_for("readlink /proc/$(vxs status --json | grep -Po '\"pid\":\\K\\d+' | head -1)/exe",
+                      f"^{re.escape(str(BUILD.resolve()))}/daemon/")
+        host.check("systemctl try-restart vxenstored-etcd vxenstored-replicate vxenstored-ha")
+        for key in ("journal", "budget", "vm-keys"):
+            host.wait_for("cat /run/vxenstored-replicate.log", f"warning: .*'replication.{key}' has been removed")
+        host.wait_for("vxs pool status", r"^3 of 4 hosts up, 3 of 3 etcd")
+
+    def check_pool(self, hosts):
+        """Every host respects the others' locks, can lead the HA store, and can use every leader."""
+        for number, leader in enumerate(hosts, 1):
+            self.make_leader(leader)
+            for host in hosts:
+                if host is not leader:
+                    host.refuses(lock(number), f"in use by vm{number} .*on {leader.name}")
+                self.assertTrue(self.use_pool(host), host.logs())
+            self.assertLessEqual(set(self.written), set(leader.check(f"{HA_SOCKET} xenstore-list /written").split()))
+
+    def make_leader(self, host):
+        host.wait_for(f"vxs pool transfer {host.name} || true; vxs status", "^HA store +leader")
+
+    def test_locks_and_ha_store_keep_working(self):
+        *hosts, dead = self.hosts
+        a, b, c = hosts
+        for number, host in enumerate(self.hosts, 1):
+            host.check(lock(number))
+            a.wait_for(f"vxs pool open {host.name} -- xenstore-read /vm/x/vncpasswd", SECRET)
+        self.assertGreater(self.count_secrets(), 0)
+        dead.power_off()
+        for host in hosts:
+            host.check("systemctl enable --now vxenstored-ha")
+        self.make_leader(a)
+        a.check(f"{HA_SOCKET} xenstore-write /first old")
+        age_ha_store(a)
+        self.check_pool(hosts)
+
+        for host, client in (a, b), (b, a), (c, b):
+            install(host, BUILD, SOURCE)
+            self.make_leader(host)  # On a standby, the old replicator starts the new daemon.
+            self.assertTrue(self.use_pool(host), host.logs())
+            with self.load_from(client):
+                self.upgrade(host)
+            self.check_pool(hosts)
+            self.assertEqual(self.mirrored_hosts(), {other.name for other in self.hosts if other.name > host.name})
+
+        b.refuses("vxs pool open host-a -- vxs log", "vxs --host")
+        b.refuses("vxs --host host-a log -n 1", "vxs pool copies --enable")
+        self.assertEqual(b.check("find /var/lib -path '*-copies/*.pack'"), "")
+        b.check("vxs pool copies --enable")
+        self.assertEqual(self.mirrored_hosts(), set())
+        self.assertEqual(self.count_secrets(), 0)
+        a.refuses(lock(4), "in use by vm4 .*on host-d")
+        for host, other in itertools.permutations(hosts, 2):
+            host.wait_for(f"vxs --host {other.name} read /name", f"^{other.name}$")
+        b.wait_for("vxs --host host-a log /aged/day", rf'"{DAYS - 50}"')
+        a.power_off()
+        self.assertIn(f"aged{DAYS}", b.check("vxs --host host-a vms"))
+        self.assertNotIn(SECRET, b.run("vxs --host host-a log /vm/x").stdout)
+        self.make_leader(b)
+        self.assertEqual(c.check(f"{HA_SOCKET} xenstore-read /first"), "old\n")
+
+
+if __name__ == "__main__":
+    isolate()
+    unittest.main()
