@@ -1,6 +1,7 @@
 vxs_library(vxs_replication
   SOURCES
     etcd/discovery.cc
+    pool/machines.cc
     pool/members.cc
     journal/journal_chunks.cc
     journal/upload_planner.cc

@@ -5,8 +5,8 @@
 #include <algorithm>
 
 #include "protocol/escape.hh"
+#include "replication/pool/machines.hh"
 #include "store/base/numbers.hh"
-#include "store/base/text.hh"
 
 namespace vxs::replication {
 namespace {
@@ -49,25 +49,17 @@ std::string member_key_name(std::string_view name) {
   return fmt::format("{}{}", kMemberKeyPrefix, name);
 }
 
-std::string format_member(const Member& member) { return "address=" + member.address; }
-
 ReadRequest members_request() {
   return {.from = std::string(kMemberKeyPrefix), .to = end_of_prefix(kMemberKeyPrefix)};
 }
 
 std::vector<Member> parse_members(const Page& page) {
   std::vector<Member> members;
-  for (const KeyValue& key : page.keys) {
-    std::string_view name = key.key;
-    if (!consume_prefix(name, kMemberKeyPrefix) || !is_valid_name(name)) continue;
-    Member member{.name = std::string(name), .address = {}, .revision = key.revision};
-    std::string_view value = key.value;
-    // `etcdctl put` keeps the newline of a value that it reads from standard input.
-    for (std::string_view line = consume_until(value, '\n'); !line.empty();) {
-      std::string_view field = consume_until(line, ' ');
-      if (consume_prefix(field, "address=")) member.address = parse_address(field).value_or("");
-    }
-    members.push_back(std::move(member));
+  for (const PoolMachine& machine : parse_machines(page)) {
+    if (machine.is_witness) continue;
+    members.push_back({.name = machine.name,
+                       .address = parse_address(machine.address).value_or(""),
+                       .revision = machine.revision});
   }
   return members;
 }

@@ -37,9 +37,8 @@ struct Member {
 /// port defaults to 2390.
 [[nodiscard]] Result<std::string> parse_address(std::string_view text);
 
-/// These return the name and the value of a member's key.
+/// Returns the name of a member's key.
 [[nodiscard]] std::string member_key_name(std::string_view name);
-[[nodiscard]] std::string format_member(const Member& member);
 
 /// Returns the request that reads all members.
 [[nodiscard]] ReadRequest members_request();

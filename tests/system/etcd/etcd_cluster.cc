@@ -165,8 +165,7 @@ void EtcdCluster::restart(std::size_t member, const std::vector<std::string>& ar
 std::string EtcdCluster::add_member(const std::string& name, std::string address) const {
   if (address.empty()) address = fmt::format("127.0.0.1:{}", free_port());
   const replication::Transaction put{
-      .puts = {{replication::member_key_name(name),
-                replication::format_member({.name = name, .address = address})}}};
+      .puts = {{replication::member_key_name(name), "address=" + address}}};
   const auto client = connect();
   if (!support::eventually([&] { return client->commit(put).error.empty(); })) {
     throw std::runtime_error("cannot add the member " + name);

@@ -24,7 +24,7 @@ TEST(PoolMembers, HostWithInvalidValueRemainsAMember) {
   using replication::member_key_name;
   const Member first{"a", "10.0.0.1:7", 2};
   const auto members =
-      replication::parse_members({.keys = {{member_key_name("a"), format_member(first), 2},
+      replication::parse_members({.keys = {{member_key_name("a"), "address=10.0.0.1:7", 2},
                                            {member_key_name("a/b"), "address=x", 3},
                                            {member_key_name("b"), "rack=1 address=b\n", 4},
                                            {member_key_name("c"), "address=\xff", 5},
