@@ -38,6 +38,7 @@ vxs_library(vxs_replication
     health/etcd_checks.cc
     health/host_checks.cc
     health/lock_checks.cc
+    health/peer_links.cc
     health/pool_checks.cc
     health/pool_snapshot.cc
   LINK vxs_client_query vxs_journal)
@@ -54,6 +55,7 @@ vxs_library(vxs_replication_grpc
     grpc/client.cc
     grpc/endpoints.cc
     grpc/member_metrics.cc
+    grpc/peer_probe.cc
     grpc/tcp_listener.cc
     grpc/tls.cc
     grpc/tunnel.cc

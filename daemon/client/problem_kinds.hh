@@ -71,6 +71,7 @@ inline constexpr std::array kProblemKinds{
     ProblemKind{"etcd-nearly-full", Severity::kWarning},
     ProblemKind{"etcd-endpoint-conflict", Severity::kWarning},
     ProblemKind{"lock-saved", Severity::kInfo},
+    ProblemKind{"etcd-peers-unchecked", Severity::kInfo},
     ProblemKind{"history-disabled", Severity::kInfo},
     ProblemKind{"history-expiry-delayed", Severity::kInfo},
     ProblemKind{"history-quota-exceeded", Severity::kInfo},

@@ -39,6 +39,13 @@ void publish_host_report(Etcd& etcd, PoolSnapshot& snapshot) {
   }
 }
 
+void publish_peer_report(Etcd& etcd, const PoolSnapshot& snapshot) {
+  if (!snapshot.contents || !snapshot.etcd) return;
+  const auto update = peer_report_update(snapshot.contents->peer_reports, snapshot.host,
+                                         {snapshot.time, snapshot.etcd->peer_links});
+  if (update) (void)etcd.commit(*update);  // The checks report a missing report.
+}
+
 /// Owns the file of daemon/client/pool_status.hh.
 class PoolStatusFile {
  public:
@@ -93,6 +100,7 @@ void monitor_pool(const std::stop_token& stop, const Options& options, bool list
     if (stop.stop_requested()) return;
     refresh_snapshot(**etcd, options, snapshot);
     publish_host_report(**etcd, snapshot);
+    publish_peer_report(**etcd, snapshot);
     file.write(checker.check(snapshot, now()));
   }
 }

@@ -4,10 +4,12 @@
 
 #include <cassert>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "store/base/result.hh"
@@ -74,9 +76,10 @@ inline constexpr std::size_t kMaxReadsPerBatch = kMaxOperations;
 /// A server of the etcd cluster, which need not be a host of the pool.
 struct EtcdMember {
   std::uint64_t id = 0;
-  std::string name{};               ///< empty until the member has started for the first time
-  std::vector<std::string> urls{};  ///< for clients; empty as long as `name` is
-  bool is_learner = false;          ///< a learner neither votes nor serves clients
+  std::string name{};                    ///< empty until the member has started for the first time
+  std::vector<std::string> urls{};       ///< for clients; empty as long as `name` is
+  bool is_learner = false;               ///< a learner neither votes nor serves clients
+  std::vector<std::string> peer_urls{};  ///< for the other members
   friend bool operator==(const EtcdMember&, const EtcdMember&) = default;
 };
 struct EtcdMembership {
@@ -98,12 +101,15 @@ struct EtcdMemberHealth {
   /// Whether its server has responded, even if only with an expired certificate.
   bool is_running = false;
 };
+/// Whether one member can connect to the peer port of another, by their IDs in that order.
+using PeerLinks = std::map<std::pair<std::uint64_t, std::uint64_t>, bool>;
 struct EtcdHealth {
   std::vector<EtcdMemberHealth> members{};
   std::vector<std::string> alarms{};  ///< "NOSPACE" or "CORRUPT", each at most once
   std::string alarms_error{};         ///< why the alarms are unknown; empty if they are known
   std::string endpoint_conflict{};    ///< why the endpoints are not one cluster; empty if they are
   std::string cache_error{};  ///< why the discovered endpoints are not saved; empty if they are
+  PeerLinks peer_links{};     ///< from the members on this machine to the others that are running
 };
 
 /// A connection to an etcd cluster. All calls block. Errors are messages for the user.

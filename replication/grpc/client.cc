@@ -11,6 +11,7 @@
 #include "etcd.grpc.pb.h"
 #include "replication/grpc/endpoints.hh"
 #include "replication/grpc/member_metrics.hh"
+#include "replication/grpc/peer_probe.hh"
 #include "replication/grpc/tls.hh"
 
 namespace vxs::replication {
@@ -171,6 +172,11 @@ class Client final : public Etcd {
       health.alarms_error = alarms.error().text();
     }
     for (auto& member : members) health.members.push_back(member.get());
+    std::vector<EtcdMember> running;
+    for (const EtcdMemberHealth& server : health.members) {
+      if (server.is_running) running.push_back(server.member);
+    }
+    health.peer_links = probe_peer_links(running, endpoints_.connect_wait());
     return health;
   }
 

@@ -88,7 +88,8 @@ EtcdMembership to_membership(const etcdserverpb::MemberListResponse& response) {
         {.id = member.id(),
          .name = member.name(),
          .urls = {member.client_urls().begin(), member.client_urls().end()},
-         .is_learner = member.is_learner()});
+         .is_learner = member.is_learner(),
+         .peer_urls = {member.peer_urls().begin(), member.peer_urls().end()}});
   }
   std::ranges::sort(membership.members, {}, &EtcdMember::id);
   return membership;

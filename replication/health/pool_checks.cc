@@ -92,6 +92,9 @@ client::PoolStatus PoolChecker::check(const PoolSnapshot& snapshot, ChangeTracke
   check_certificates(snapshot, status);
   if (snapshot.etcd) {
     check_etcd(*snapshot.etcd, status);
+    check_peer_links(*snapshot.etcd,
+                     snapshot.contents ? snapshot.contents->peer_reports : PeerReports{},
+                     snapshot.time, status);
   } else {
     status.add_failed_check("etcd's members, size and alarms", snapshot.etcd.error().text(),
                             advice);

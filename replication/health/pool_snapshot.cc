@@ -59,6 +59,7 @@ Result<PoolContents> read_pool_contents(Etcd& etcd) {
   pool.stores = VXS_TRY(read_pool(etcd, VmSelection::kRunning, std::time(nullptr)));
   pool.locks = VXS_TRY(read_pool_locks(etcd));
   VXS_TRY(read_host_reports(etcd, pool));
+  pool.peer_reports = VXS_TRY(read_peer_reports(etcd));
   for (const PoolStore& store : pool.stores) {
     if (!store.leader || is_mirror(store.leader->state)) continue;
     const Page page = VXS_TRY(etcd.read(reports_request(store.name)));

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "replication/etcd/etcd.hh"
+#include "replication/health/peer_links.hh"
 #include "replication/leader/ha_keys.hh"
 #include "replication/locks/local_locks.hh"
 #include "replication/locks/lock_store.hh"
@@ -35,6 +36,7 @@ struct PoolContents {
   std::map<std::string, HostReport> host_reports;             ///< the valid ones, by member
   std::map<std::string, std::vector<MemberReport>> standbys;  ///< by HA store
   PoolLocks locks;
+  PeerReports peer_reports;
 };
 /// Fails only if etcd does.
 [[nodiscard]] Result<PoolContents> read_pool_contents(Etcd& etcd);

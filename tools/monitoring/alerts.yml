@@ -399,6 +399,15 @@ groups:
           description: >-
             Hosts may disagree about the disk locks. `vxs status` names the endpoints.
 
+      - alert: XenstoreEtcdPeersUnchecked
+        expr: vxenstored_problem{problem="etcd-peers-unchecked"} == 1
+        for: 1m
+        labels: {severity: info}
+        annotations:
+          summary: Some links between etcd's members are not probed, as seen from {{ $labels.instance }}
+          description: >-
+            A closed peer port would not be reported. `vxs status` names the members.
+
       - alert: XenstoreLockSaved
         expr: vxenstored_problem{problem="lock-saved"} == 1
         for: 1m

@@ -107,6 +107,27 @@ TEST_F(PoolChecks, HealthyPoolPassesOnlyOnceItsHeartbeatsHaveBeenSeen) {
   EXPECT_EQ(status_.summary(), "3 of 3 hosts up, 3 of 3 etcd members up, 1 disk lock");
 }
 
+TEST_F(PoolChecks, EachPeerLinkNeedsARecentSuccessfulProbe) {
+  for (std::uint64_t from = 0; from < 3; ++from) {
+    etcd_.members[from].member.id = from;
+    etcd_.members[from].is_running = true;
+    pool_.peer_reports[etcd_.members[from].member.name] = {
+        kStart, {{{from, (from + 1) % 3}, true}, {{from, (from + 2) % 3}, true}}};
+  }
+  EXPECT_EQ(after(2), "");
+  for (auto& [machine, report] : pool_.peer_reports) {
+    for (auto& [link, is_open] : report.links) {
+      is_open = false;
+      EXPECT_EQ(after(1), "etcd-degraded");
+      EXPECT_THAT(message(),
+                  HasSubstr(machine + " cannot connect to the peer port of etcd member " +
+                            etcd_.members[link.second].member.name));
+      is_open = true;
+    }
+  }
+  EXPECT_EQ(after(300), "etcd-peers-unchecked");
+}
+
 TEST_F(PoolChecks, TwoWritersAreReportedOnceAndThroughoutAnOutage) {
   run_vm("c");
   lock("c");

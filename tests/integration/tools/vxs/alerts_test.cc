@@ -138,12 +138,13 @@ struct Scenario {
 
 /// pool_checks_test.cc covers the conditions of these problems.
 Scenario pool_scenario() {
-  Scenario scenario{"pool",
-                    host_with({}),
-                    {"disk-two-writers", "duplicate-vm", "disk-unlocked", "locks-blocked",
-                     "etcd-alarm", "pool-check-failed", "pool-host-down", "pool-misconfigured",
-                     "lock-mismatch", "migration-unfinished", "certificate-expiring", "ha-degraded",
-                     "etcd-degraded", "lock-saved", "etcd-nearly-full", "etcd-endpoint-conflict"}};
+  Scenario scenario{
+      "pool",
+      host_with({}),
+      {"disk-two-writers", "duplicate-vm", "disk-unlocked", "locks-blocked", "etcd-alarm",
+       "pool-check-failed", "pool-host-down", "pool-misconfigured", "lock-mismatch",
+       "migration-unfinished", "certificate-expiring", "ha-degraded", "etcd-degraded", "lock-saved",
+       "etcd-peers-unchecked", "etcd-nearly-full", "etcd-endpoint-conflict"}};
   client::PoolStatus& pool = scenario.health.pool.emplace();
   for (const auto& kind : tools::kProblemKinds) {
     if (scenario.problems.contains(std::string(kind.name))) pool.problems.push_back({kind, "", ""});
