@@ -85,6 +85,7 @@ vxs_executable(vxenstored-replicate
     app/mirror_command.cc
     app/options.cc
     app/os.cc
+    app/records_command.cc
     app/serve_command.cc
     app/setup_command.cc
     app/status_file.cc

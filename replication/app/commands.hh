@@ -26,6 +26,7 @@ int run(Context& context, const RecoverOptions& options);
 int run(Context& context, const LocksOptions& options);
 int run(Context& context, const ReleaseOptions& options);
 int run(Context& context, const LockOptions& options);
+int run(Context& context, const RecordsOptions& options);
 
 /// Runs a `lock` command as if etcd were unavailable, so that an invalid certificate does not keep
 /// VMs from stopping or rebooting.

@@ -54,6 +54,7 @@ struct ParsedArgs {
   MirrorOptions mirror;
   ServeOptions serve;
   LockOptions lock;
+  RecordsOptions records;
   std::string lock_dir;
   ReleaseOptions release;
   VmsOptions vms;
@@ -366,6 +367,16 @@ void add_lock(CLI::App& app, ParsedArgs& parsed) {
       ->footer("Examples:\n  vxenstored-replicate lock ready\n");
 }
 
+void add_records(CLI::App& app, RecordsOptions& options) {
+  CLI::App* records =
+      cli11::add_subcommand(app, "records", "Access the pool's keys for the set-up commands");
+  records->footer(
+      "This interface is internal, and may change in any version.\n\n"
+      "Examples:\n  vxenstored-replicate records machines\n");
+  records->add_option("ACTION", options.action, "Perform this action")->required();
+  records->add_option("MACHINE", options.machine, "Apply it to this line of 'machines'");
+}
+
 /// Returns the command whose option is set by `key` in [replication].
 CLI::App* command_for_key(CLI::App& app, std::string_view key) {
   if (key == "fence" || key == "fence-timeout") {
@@ -475,6 +486,7 @@ Result<Command> select_pool_command(const CLI::App& pool, ParsedArgs& parsed) {
 Result<Command> select_command(const CLI::App& app, ParsedArgs& parsed) {
   const CLI::App& command = *app.get_subcommands().front();
   if (command.get_name() == "mirror") return parsed.mirror;
+  if (command.get_name() == "records") return parsed.records;
   if (command.get_name() == "serve") {
     if (parsed.serve.request_timeout == 0ms) {
       parsed.serve.request_timeout = std::max(10'000ms, 4 * parsed.serve.ttl);
@@ -556,6 +568,7 @@ Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv)
   add_serve(app, parsed);
   add_pool(app, parsed);
   add_lock(app, parsed);
+  add_records(app, parsed.records);
   if (argc <= 1) return tl::unexpected(EarlyExit{0, help_text(app, app)});
   try {
     cli11::parse(app, argc, argv);

@@ -89,6 +89,11 @@ struct LockOptions {
   bool is_saved = false;      ///< for kDetach
 };
 
+struct RecordsOptions {
+  std::string action;
+  std::string machine;  ///< a line that the action `machines` prints
+};
+
 /// The settings of this host's disk locks, which several commands share.
 struct HostLockOptions {
   std::string run_dir = "/run/vxenstored-locks";
@@ -108,7 +113,7 @@ struct Options {
   HostLockOptions locks;
   std::variant<MirrorOptions, ServeOptions, StatusOptions, VmsOptions, WatchOptions,
                BootstrapOptions, TransferOptions, RecoverOptions, LocksOptions, ReleaseOptions,
-               LockOptions>
+               LockOptions, RecordsOptions>
       command;
 
   /// Returns the configuration of this host's daemon. The socket path also applies to a stock

@@ -17,6 +17,7 @@ inline constexpr std::array kSetupCommands{
     SetupCommand{"join", "Join this host to a pool"},
     SetupCommand{"remove", "Remove a host from the pool"},
     SetupCommand{"renew", "Renew the certificates"},
+    SetupCommand{"replace-ca", "Replace the CA and all keys"},
     SetupCommand{"backup", "Save the pool's data and credentials to a file"},
     SetupCommand{"restore", "Rebuild the pool from a backup"}};
 

@@ -6,6 +6,9 @@ vxs_add_test(check_layers COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/check-layers)
 # Only store/xen spells the paths of Xen's toolstacks and drivers.
 vxs_add_test(xen_paths COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/xen_paths_test.py)
 
+# Only the C++ code names, parses and formats the pool's keys in etcd.
+vxs_add_test(etcd_records COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/etcd_records_test.py)
+
 # No behaviour depends on the wording of a message, and no hint is lost.
 vxs_add_test(check_wording COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/check-wording)
 

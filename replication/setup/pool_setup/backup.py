@@ -108,7 +108,7 @@ def restore(options):
 
     def block():
         etcd = Etcd([machine.url(MAINTENANCE_PORT)], local.DIRECTORY, options.timeout)
-        membership.block_new_locks(etcd)
+        etcd.records("block-locks")
         restored = membership.read_machines(etcd)
         _check_others_are_stopped(machine, _etcd_addresses(restored.values()) - checked)
         for host in options.added:

@@ -272,8 +272,8 @@ def remove(options):
         plan.add("restart the pool's services on this machine", local.restart_running_services)
         if others := [name for name, other in machines.items() if not other.runs_etcd]:
             plan.conclusion += f"\nUntil then, add and join {', '.join(others)} again."
-    plan.add(f"delete the VM list, journal and membership of {machine.name}",
-             membership.delete_keys, etcd, machine)
+    plan.add(f"delete the VM list and membership of {machine.name}",
+             etcd.records, "delete", machine)
     return plan
 
 

@@ -1,11 +1,10 @@
-"""Access to the pool's etcd cluster through etcdctl."""
+"""Access to the pool's etcd cluster through etcdctl and vxenstored-replicate."""
 
-import base64
 import dataclasses
 import json
 
 from .machine import CLIENT_PORT
-from .system import Error, retry, run
+from .system import Error, retry, run, run_replicate
 
 UNREACHABLE_HINT = ("more than half of the etcd members must be reachable on TCP ports 2379 and "
                     "2380. Check 'journalctl -u vxenstored-etcd' on each of them")
@@ -31,45 +30,59 @@ class Etcd:
     def __init__(self, endpoints, directory, timeout, user="admin/root"):
         self.endpoints = list(endpoints)
         self.timeout = timeout
-        self._tls = [f"--cacert={directory}/ca.pem", f"--cert={directory}/{user}.pem",
-                     f"--key={directory}/{user}.key"]
+        self._ca = f"{directory}/ca.pem"
+        self._identity = [f"--cert={directory}/{user}.pem", f"--key={directory}/{user}.key"]
 
-    def attempt(self, *arguments, endpoint=None, seconds=None):
+    def attempt(self, *arguments, endpoint=None, seconds=None, stdin=""):
         """Runs etcdctl once. After a failure, the next call uses the next endpoint."""
         target = endpoint or self.endpoints[0]
         seconds = seconds or max(2, self.timeout // 12)
         try:
-            return run("etcdctl", *arguments, f"--endpoints={target}", *self._tls,
-                       f"--dial-timeout={seconds}s", f"--command-timeout={seconds}s")
+            return run("etcdctl", f"--endpoints={target}", f"--cacert={self._ca}", *self._identity,
+                       f"--dial-timeout={seconds}s", f"--command-timeout={seconds}s", *arguments,
+                       stdin=stdin)
         except Error as error:
             if not endpoint:
                 self.endpoints.append(self.endpoints.pop(0))
             cause = str(error).replace("context deadline exceeded", f"no reply within {seconds} s")
             raise Error(f"{target}: {cause.removeprefix('etcdctl: ')}") from error
 
-    def call(self, *arguments, ignore=None):
+    def call(self, *arguments, ignore=None, stdin=""):
         """Retries an idempotent command. Returns None after an error that contains `ignore`."""
         def once():
             try:
-                return self.attempt(*arguments)
+                return self.attempt(*arguments, stdin=stdin)
             except Error as error:
                 if ignore and ignore in str(error):
                     return None
                 raise
         return retry(once, self.timeout, UNREACHABLE_HINT)
 
-    def read(self, prefix):
-        """Returns the values of the keys with a prefix, by key."""
-        def decode(text):
-            return base64.b64decode(text).decode(errors="replace")
-        reply = json.loads(self.call("get", "--prefix", prefix, "-w", "json"))
-        return {decode(entry["key"]): decode(entry.get("value", ""))
-                for entry in reply.get("kvs", [])}
+    def replicate(self, *arguments):
+        """Retries an idempotent command of vxenstored-replicate, and returns its output."""
+        def once():
+            try:
+                return run_replicate("--config=/dev/null", f"--etcd={self.endpoints[0]}",
+                                     f"--ca={self._ca}", *self._identity, *arguments)
+            except Error:
+                self.endpoints.append(self.endpoints.pop(0))
+                raise
+        return retry(once, self.timeout, UNREACHABLE_HINT)
 
-    def last_change(self, prefix):
-        """Returns the revision that last modified a key with a prefix, or 0."""
-        reply = json.loads(self.call("get", "--prefix", prefix, "--keys-only", "-w", "json"))
-        return max((entry["mod_revision"] for entry in reply.get("kvs", [])), default=0)
+    def records(self, action, machine=None):
+        """Performs an action of app/records_command.cc, and returns the words of each line."""
+        operands = [f"{machine.name}\t{machine.url_host}\t{machine.runs_etcd:d}\t"
+                    f"{machine.is_witness:d}"] if machine else []
+        output = self.replicate("records", action, *operands)
+        return [line.split("\t") for line in output.splitlines()]
+
+    def add_user(self, name, permissions):
+        """Adds a user with a role of the same name. Each permission is an access and a prefix."""
+        self.call("role", "add", name, ignore="already exists")
+        for access, prefix in permissions:
+            self.call("role", "grant-permission", name, "--prefix", access, prefix)
+        self.call("user", "add", name, "--no-password", ignore="already exists")
+        self.call("user", "grant-role", name, name)
 
     def cluster_id(self):
         """Returns the cluster's ID, which requires a quorum, or None if access is denied."""

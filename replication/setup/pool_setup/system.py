@@ -1,10 +1,14 @@
 """Errors, child processes, retries and durable files."""
 
 import os
+import pathlib
 import shutil
 import subprocess
+import sys
 import time
 
+REPLICATE = "vxenstored-replicate"
+EXIT_UNAVAILABLE = 3
 PACKAGES = {"etcd": "etcd-server", "etcdctl": "etcd-client", "systemctl": "systemd"}
 
 
@@ -16,6 +20,10 @@ class Error(Exception):
         self.hint = hint
 
 
+class Refusal(Error):
+    """An error that another attempt would not resolve."""
+
+
 def require_programs(*programs):
     for program in programs:
         if not shutil.which(program):
@@ -23,13 +31,17 @@ def require_programs(*programs):
                         f"install the package {PACKAGES.get(program, program)}")
 
 
-def run(*command, stdin="", directory=None, check=True):
-    """Runs a program and returns its standard output. Its failure is an Error if `check` is set."""
+def _execute(command, stdin="", directory=None):
     # The administrator's etcd and proxy settings must not redirect a command.
     environment = {name: value for name, value in os.environ.items()
                    if not name.startswith("ETCD") and not name.lower().endswith("_proxy")}
-    result = subprocess.run(command, input=stdin, cwd=directory, env=environment, check=False,
-                            capture_output=True, text=True, errors="replace")
+    return subprocess.run(command, input=stdin, cwd=directory, env=environment, check=False,
+                          capture_output=True, text=True, errors="replace")
+
+
+def run(*command, stdin="", directory=None, check=True):
+    """Runs a program and returns its standard output. Its failure is an Error if `check` is set."""
+    result = _execute(command, stdin, directory)
     if check and result.returncode:
         # etcd's tools precede the error with log records in JSON.
         lines = [line.removeprefix("Error: ") for line in result.stderr.splitlines()
@@ -40,12 +52,25 @@ def run(*command, stdin="", directory=None, check=True):
     return result.stdout
 
 
+def run_replicate(*arguments):
+    """Like run(), for vxenstored-replicate. Raises a Refusal unless etcd is merely unavailable."""
+    sibling = pathlib.Path(sys.argv[0]).absolute().with_name(REPLICATE)  # in a build tree
+    result = _execute([sibling if sibling.exists() else REPLICATE, *arguments])
+    if not result.returncode:
+        return result.stdout
+    cause, _, hint = result.stderr.strip().removeprefix(f"{REPLICATE}: ").partition("\nhint: ")
+    kind = Error if result.returncode == EXIT_UNAVAILABLE else Refusal
+    raise kind(cause or f"{REPLICATE}: exit status {result.returncode}", hint or None)
+
+
 def retry(action, timeout, hint=None):
     """Calls `action` until it raises no Error, for up to `timeout` seconds. Returns its result."""
     start, has_reported = time.monotonic(), False
     while True:
         try:
             return action()
+        except Refusal:
+            raise
         except Error as error:
             elapsed = time.monotonic() - start
             if elapsed >= timeout:

@@ -13,7 +13,7 @@ import subprocess
 import sys
 
 CHANGE = (r"etcdctl (put|del|user|role|auth|snapshot|member (add|remove|promote))|etcdutl"
-          r"|systemctl (?!is-active)")
+          r"|systemctl (?!is-active)|vxenstored-replicate (pool|records (add|delete|block|keep))")
 LOG = sys.argv.pop(1)
 counts = collections.Counter()
 

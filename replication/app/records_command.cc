@@ -1,0 +1,159 @@
+// `vxenstored-replicate records`: reads and writes the pool's keys for replication/setup, so that
+// their names and formats have one owner. Each action is idempotent, and prints lines of
+// tab-separated words.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+#include "protocol/escape.hh"
+#include "replication/app/commands.hh"
+#include "replication/leader/ha_keys.hh"
+#include "replication/locks/lock_store.hh"
+#include "replication/pool/machines.hh"
+#include "replication/pool/members.hh"
+#include "replication/vms/vm_entry.hh"
+#include "store/base/text.hh"
+
+namespace vxs::replication {
+namespace {
+
+std::string store_key_prefix(const std::string& store) {
+  const std::string key = leader_key_name(store);
+  return key.substr(0, key.rfind('/') + 1);
+}
+
+/// Returns the prefixes of the keys that only this machine writes.
+std::vector<std::string> own_key_prefixes(const PoolMachine& machine) {
+  const std::string reports = lock_reports_request(machine.name).from;
+  if (machine.is_witness) return {reports};
+  return {reports, store_key_prefix(machine.name), vm_prefix(machine.name)};
+}
+
+Result<void> print_machines(Etcd& etcd, const PoolMachine& /*machine*/) {
+  const auto machines = VXS_TRY(read_machines(etcd));
+  for (const PoolMachine& each : machines) {
+    fmt::print("{}\t{}\t{:d}\t{:d}\n", each.name, each.address, each.runs_etcd, each.is_witness);
+  }
+  return {};
+}
+
+Result<void> print_permissions(Etcd& /*etcd*/, const PoolMachine& machine) {
+  std::vector<std::string> writable = own_key_prefixes(machine);
+  if (!machine.is_witness) {
+    writable.insert(writable.end(), {"/vxs/lock/", store_key_prefix(ServeOptions{}.store)});
+  }
+  fmt::print("read\t/vxs/\n");
+  for (const std::string& prefix : writable) fmt::print("readwrite\t{}\n", prefix);
+  return {};
+}
+
+/// Prints the revision of the host's latest heartbeat, or 0.
+Result<void> print_heartbeat(Etcd& etcd, const PoolMachine& machine) {
+  const LockView view = VXS_TRY(read_lock_view(etcd, machine.name));
+  std::int64_t revision = 0;
+  for (const LockReport& report : view.reports) revision = std::max(revision, report.revision);
+  fmt::print("{}\n", revision);
+  return {};
+}
+
+Result<void> commit_records(Etcd& etcd, const Transaction& transaction) {
+  VXS_TRY(commit_or_fail(etcd, transaction));
+  return {};
+}
+
+Result<void> add_machine(Etcd& etcd, const PoolMachine& machine) {
+  VXS_TRY(parse_address(machine.address));
+  return commit_records(etcd, {.puts = {{machine.key(), machine.value()}}});
+}
+
+Result<void> delete_machine(Etcd& etcd, const PoolMachine& machine) {
+  const std::string standby = reports_request(ServeOptions{}.store).from + machine.name;
+  return commit_records(etcd, {.deleted_keys = {machine.key(), standby},
+                               .deleted_prefixes = own_key_prefixes(machine)});
+}
+
+/// Fails if the host may have locks that etcd has lost.
+Result<void> check_has_reported(Etcd& etcd, const PoolMachine& host) {
+  const LockView view = VXS_TRY(read_lock_view(etcd, host.name));
+  const Epoch epoch = check_epoch(view.epoch, view.observation, {});
+  if (!epoch.awaited({host.name}).contains(host.name)) return {};
+  return rejected(
+      "its disk locks are unknown because it has yet to report them",
+      fmt::format("run 'vxs pool add {0} {1}' and let it join again. If it is dead, run "
+                  "'vxs pool release {0}'",
+                  host.name, host.address));
+}
+
+/// Fails if the host holds a lock, or if the holders of any lock are unknown.
+Result<void> check_has_no_locks(Etcd& etcd, const PoolMachine& host) {
+  const LockTable table = VXS_TRY(read_lock_table(etcd));
+  for (const auto& [disk, holders] : table) {
+    if (!holders) return tl::unexpected(malformed_lock(disk));
+    const auto holder = std::ranges::find(*holders, host.name, &Holder::host);
+    if (holder == holders->end()) continue;
+    const std::string advice =
+        holder->is_saved() ? fmt::format(
+                                 "restore {} on another host, or discard its saved image and run "
+                                 "'vxs pool release {} --disk {}'",
+                                 holder->vm, host.name, protocol::escaped(disk))
+                           : "migrate or shut down the VMs that 'vxs pool locks' lists";
+    return rejected(
+        "it holds disk locks",
+        fmt::format("{0}. If {1} is dead, run 'vxs pool release {1}'", advice, host.name));
+  }
+  return {};
+}
+
+/// Blocks new locks until every member has reported the locks that it holds.
+Result<void> block_locks(Etcd& etcd, const PoolMachine& /*machine*/) {
+  return commit_records(etcd, {.deleted_keys = {kEpochKey}});
+}
+
+/// Declares that etcd has lost members only by consensus, and therefore no lock. The hosts would
+/// otherwise suspect --force-new-cluster, and wait for the report of a host that is down.
+Result<void> keep_locks(Etcd& etcd, const PoolMachine& /*machine*/) {
+  LockView view = VXS_TRY(read_lock_view(etcd, ""));
+  Epoch epoch = view.epoch;
+  if (!epoch.is_open() || epoch.cluster.id != view.observation.cluster.id) return {};
+  ++epoch.number;
+  epoch.id = random_lock_id();
+  epoch.cluster = view.observation.cluster;
+  return write_epoch(etcd, view, epoch);
+}
+
+struct RecordsAction {
+  std::string_view name;
+  Result<void> (*run)(Etcd&, const PoolMachine&);
+  bool needs_machine = true;
+};
+constexpr std::array kRecordsActions{
+    RecordsAction{"machines", print_machines, false},
+    RecordsAction{"permissions", print_permissions},
+    RecordsAction{"heartbeat", print_heartbeat},
+    RecordsAction{"add", add_machine},
+    RecordsAction{"delete", delete_machine},
+    RecordsAction{"check-reported", check_has_reported},
+    RecordsAction{"check-no-locks", check_has_no_locks},
+    RecordsAction{"block-locks", block_locks, false},
+    RecordsAction{"keep-locks", keep_locks, false},
+};
+
+}  // namespace
+
+int run(Context& context, const RecordsOptions& options) {
+  Signals::unblock();
+  const std::vector<std::string_view> words = split(options.machine, '\t');
+  PoolMachine machine;
+  if (words.size() == 4) {
+    machine = {std::string(words[0]), std::string(words[1]), words[2] == "1", words[3] == "1"};
+  }
+  const auto* action = std::ranges::find(kRecordsActions, options.action, &RecordsAction::name);
+  if (action == kRecordsActions.end() || action->needs_machine != is_valid_name(machine.name)) {
+    return report_error(kExitUsage, "invalid arguments: only the set-up program runs 'records'");
+  }
+  const Result<void> result = action->run(context.etcd, machine);
+  return result ? kExitOk : report_failure("", result.error());
+}
+
+}  // namespace vxs::replication
