@@ -6,7 +6,7 @@ import socket
 import sys
 import tempfile
 
-from . import certificates, commands, local, membership
+from . import authority, certificates, commands, invitations, local, membership
 from .commands import Plan
 from .etcd import Etcd
 from .formats import Backup
@@ -62,19 +62,18 @@ def _check_others_are_stopped(machine, addresses):
 
 
 def _source(options):
-    """Returns this machine, its credentials with the CA, and the machines in the backup."""
+    """Returns this machine, the CA of the data, and the machines in the backup."""
     if not options.file:
         machine = commands.local_etcd_member()
         if not local.has_etcd_log() and not DATABASE_COPY.exists():
             raise Error(f"{local.ETCD_DATA} has no data", "use another etcd member, or a backup")
-        return machine, local.read_credentials(machine), []
+        return machine, certificates.authority(local.read_credentials(machine)), []
     contents, name = Backup.read(options.file), commands.local_name(options)
     candidates = {machine.name: machine for machine in contents.machines if machine.runs_etcd}
     if name not in candidates:
         raise Error(f"{name} is not among the backup's etcd members: {', '.join(candidates)}",
                     "use a machine with the address of one of them, and select it with --name")
-    machine = candidates[name]
-    return machine, local.read_credentials(machine) | contents.authority, contents.machines
+    return candidates[name], contents.authority, contents.machines
 
 
 def _unpack(machine, file):
@@ -99,24 +98,35 @@ def _replace_data(machine):
 
 def restore(options):
     machine, credentials, machines = _source(options)
+    ca, installed = credentials[certificates.CA_CERTIFICATE], local.read_credentials(machine)
+    # A backup from before `replace-ca` must bring back neither the old CA nor the old users.
+    is_ca_replaced = certificates.supersedes(installed.get(certificates.CA_CERTIFICATE, ca), ca)
+    if is_ca_replaced and certificates.CA_KEY in installed:
+        credentials = installed
+    else:
+        credentials = local.reusable_credentials(machine, ca) | credentials
     local.check_can_become(machine, credentials[certificates.CA_CERTIFICATE])
     checked = (local.known_etcd_addresses() | _etcd_addresses(machines)
                | {host.address for host in options.added})
     _check_others_are_stopped(machine, checked)
     plan = Plan(f"etcd is running on {machine.name} alone. New disk locks are blocked until every "
                 "host has reported its locks.")
+    if certificates.CA_CERTIFICATE not in installed:
+        plan.conclusion += ("\nThe pool uses the backup's CA. If you have replaced the CA since the "
+                            "backup, replace it again now.")
 
     def block():
         etcd = Etcd([machine.url(MAINTENANCE_PORT)], local.DIRECTORY, options.timeout)
         etcd.records("block-locks")
+        invitations.revoke(etcd)
+        if is_ca_replaced:
+            authority.reset_access(etcd)
         restored = membership.read_machines(etcd)
         _check_others_are_stopped(machine, _etcd_addresses(restored.values()) - checked)
         for host in options.added:
             membership.register(etcd, restored.setdefault(host.name, host))
         State(machine, member_id=etcd.member(machine).id).save()
-        if others := [other for other in restored.values() if other.name != machine.name]:
-            plan.conclusion += "\nAdd and join these again, or release and remove the dead ones:"
-            plan.conclusion += "".join(f"\n  vxs pool add {m.name} {m.address}" for m in others)
+        plan.conclusion += commands.rejoin_advice(restored, machine)
 
     def serve():
         local.configure_etcd(machine)

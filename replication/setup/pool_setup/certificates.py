@@ -4,6 +4,7 @@
 """
 
 import pathlib
+import re
 import secrets
 import tempfile
 import time
@@ -71,10 +72,28 @@ def _issue(credentials, stem, name, alternative_name):
     return {f"{stem}.key": key, f"{stem}.pem": _sign(name, key, extensions, credentials)}
 
 
-def create_authority():
+def lineage(ca):
+    """Returns the name of a CA certificate's pool, and a number that each replacement raises."""
+    subject = run("openssl", "x509", "-noout", "-subject", stdin=ca)
+    match = re.search(r"(vxs pool \w+)(?: (\d+))?", subject)
+    return (match[1], int(match[2] or 0)) if match else (subject, 0)
+
+
+def create_authority(predecessor=None):
+    """Returns the CA of a new pool, or the replacement for the CA certificate `predecessor`."""
     key = _new_key()
     name = f"vxs pool {secrets.token_hex(4)}"
+    if predecessor:
+        # The time also supersedes the replacements that a restored backup predates.
+        pool, number = lineage(predecessor)
+        name = f"{pool} {max(number + 1, int(time.time()))}"
     return {CA_KEY: key, CA_CERTIFICATE: _sign(name, key, CA_EXTENSIONS)}
+
+
+def supersedes(ca, other):
+    """Returns whether two CA certificates are of the same pool, and the first is the later one."""
+    first, second = lineage(ca), lineage(other)
+    return first[0] == second[0] and first > second
 
 
 def authority(credentials):
@@ -90,6 +109,12 @@ def issue(machine, credentials):
         return {CA_CERTIFICATE: credentials[CA_CERTIFICATE]} | host
     return (authority(credentials) | host | _issue(credentials, "admin/root", "root", "DNS:root")
             | _issue(credentials, "etcd/member", PEER_NAME, f"IP:{machine.address}"))
+
+
+def issue_user(credentials, stem, user):
+    """Returns the credentials of an etcd user that is not a machine."""
+    return ({CA_CERTIFICATE: credentials[CA_CERTIFICATE]}
+            | _issue(credentials, stem, user, f"URI:{user}"))
 
 
 def paths(machine):

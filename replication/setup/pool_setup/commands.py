@@ -4,7 +4,7 @@ import pathlib
 import socket
 import tempfile
 
-from . import certificates, local, membership
+from . import certificates, invitations, local, membership
 from .etcd import Etcd
 from .formats import JoinFile
 from .local import State
@@ -45,6 +45,8 @@ def local_etcd_member():
 
 
 def connect_as_root(machine, options):
+    if local.NEXT_CREDENTIALS.exists():
+        raise Error("the replacement of the CA is incomplete", "run 'vxs pool replace-ca' again")
     certificates.verify(local.DIRECTORY / "ca.pem", local.DIRECTORY / "admin/root.pem",
                         "check this machine's clock, and run 'vxs pool renew'")
     return Etcd([machine.url()], local.DIRECTORY, options.timeout)
@@ -67,6 +69,7 @@ def add_install_step(plan, state, credentials):
         if not State.load():
             # Compared with an earlier pool, this one would appear to have been restored.
             local.LAST_SEEN.unlink(missing_ok=True)
+        local.NEXT_CREDENTIALS.unlink(missing_ok=True)
         state.save()
         local.write_credentials(credentials)
     plan.add(f"install the certificates in {local.DIRECTORY}", install)
@@ -84,6 +87,12 @@ def add_service_steps(plan, etcd, machine):
     plan.add(f"write {local.CONFIG}", configure)
     if not machine.is_witness:
         plan.add("start vxenstored-replicate.service", start)
+
+
+def rejoin_advice(machines, this):
+    lines = "".join(f"\n  vxs pool add {other.name} {other.address}"
+                    for other in machines.values() if other.name != this.name)
+    return lines and f"\nAdd and join these again, or release and remove the dead ones:{lines}"
 
 
 def _redundancy_warning(voters):
@@ -156,10 +165,14 @@ def add(options):
     def write():
         ca = certificates.authority(local.read_credentials(this))
         endpoints = sorted(etcd.voter_urls(), key=lambda url: url != this.url())
-        JoinFile(machine, etcd.cluster_id(), endpoints, certificates.issue(machine, ca)).write(path)
+        file = JoinFile(machine, etcd.cluster_id(), endpoints, certificates.issue(machine, ca))
+        if machine.runs_etcd:
+            file.credentials, file.sealed = invitations.seal(etcd, machine, file.credentials)
+        file.write(path)
 
-    plan = Plan(f"Copy {path} to {machine.name}, and run 'vxs pool join {path.name}' there.\n"
-                "The file contains private keys, so delete both copies afterwards.")
+    plan = Plan(f"Copy {path} to {machine.name}, and run 'vxs pool join {path.name}' there.\n" + (
+        "Keep the file secret until then. Afterwards, all copies of it are useless."
+        if machine.runs_etcd else "The file contains the host's private key, so delete this copy."))
     plan.add(f"register {machine.name} as {machine.role}", membership.register, etcd, machine)
     plan.add(f"write {path}", write)
     return plan
@@ -178,27 +191,56 @@ def check_output(path, kind):
             raise Error(f"{path} exists and has other contents", "choose another name") from error
 
 
+def _open_join_file(file, options):
+    """Returns the machine's credentials, and a client that uses them."""
+    machine = file.machine
+    again = f"write a new join file with 'vxs pool add {machine.name} {machine.address}'"
+    obsolete = Error(f"{options.file} has been used, or predates a restore or the removal of "
+                     f"{machine.name}", again)
+
+    def connect(credentials, user):
+        directory = stage(credentials)
+        certificates.verify(directory / "ca.pem", directory / f"{user}.pem",
+                            f"check the clocks of both machines, or {again}")
+        return Etcd(file.endpoints, directory, options.timeout, user)
+
+    offered = file.credentials
+    if file.sealed:
+        offered = invitations.unseal(connect(offered, invitations.STEM), machine, file.sealed) or {}
+    # With the installed credentials, a join can be repeated from a used file.
+    installed = local.reusable_credentials(machine, file.credentials[certificates.CA_CERTIFICATE])
+    credentials = installed | offered
+    if credentials.keys() != set(certificates.paths(machine)):
+        raise obsolete
+    if machine.runs_etcd and installed:
+        # A running etcd must never find a certificate that does not match its key.
+        credentials = certificates.issue(machine, credentials | installed)
+    etcd = connect(credentials, "admin/root" if machine.runs_etcd else "host")
+    if (etcd.cluster_id() != file.cluster_id
+            or membership.read_machines(etcd).get(machine.name) != machine):
+        raise obsolete
+    return credentials, etcd
+
+
 def join(options):
     file = JoinFile.read(options.file)
     machine = file.machine
     local.check_can_become(machine, file.credentials[certificates.CA_CERTIFICATE])
-    again = f"write a new join file with 'vxs pool add {machine.name} {machine.address}'"
-    directory = stage(file.credentials)
-    certificates.verify(directory / "ca.pem", directory / "host.pem",
-                        f"check the clocks of both machines, or {again}")
-    etcd = Etcd(file.endpoints, directory, options.timeout,
-                "admin/root" if machine.runs_etcd else "host")
-    if (etcd.cluster_id() != file.cluster_id
-            or membership.read_machines(etcd).get(machine.name) != machine):
-        raise Error(f"{options.file} predates a restore or the removal of {machine.name}", again)
-
+    credentials, etcd = _open_join_file(file, options)
     state = State(machine, member_id=(State.load() or State(machine)).member_id)
     plan = Plan(f"{machine.name} is in the pool.")
-    credentials = file.credentials
-    if machine.runs_etcd and (installed := local.read_credentials(machine)):
-        # A running etcd must never find a certificate that does not match its key.
-        credentials = certificates.issue(machine, credentials | installed)
+
+    def invalidate():
+        if machine.runs_etcd:
+            invitations.revoke(etcd, machine)
+        try:
+            if options.file.is_file():
+                file.without_keys().write(options.file.resolve())
+        except OSError as error:  # as on a read-only medium
+            plan.conclusion += f"\nDelete {options.file}: cannot remove its keys: {error.strerror}."
+
     add_install_step(plan, state, credentials)
+    plan.add(f"remove the keys from {options.file}", invalidate)
     if machine.runs_etcd:
         _add_etcd_steps(plan, etcd, state)
     add_service_steps(plan, etcd, machine)
@@ -264,6 +306,7 @@ def remove(options):
 
     plan = Plan(f"{machine.name} is no longer in the pool.{_redundancy_warning(len(remaining))}")
     plan.add(f"delete the etcd user and role of {machine.name}", membership.revoke, etcd, machine)
+    plan.add(f"revoke the join files of {machine.name}", invitations.revoke, etcd, machine)
     if member:
         plan.add(f"remove the etcd member at {machine.address}", etcd.remove, member)
     if machine.runs_etcd and len(remaining) == 1:
@@ -272,6 +315,10 @@ def remove(options):
         plan.add("restart the pool's services on this machine", local.restart_running_services)
         if others := [name for name, other in machines.items() if not other.runs_etcd]:
             plan.conclusion += f"\nUntil then, add and join {', '.join(others)} again."
+    if machine.runs_etcd:
+        plan.conclusion += (f"\nIf {machine.name} has ever joined, its disk has the CA's key, which "
+                            "gives full control of the pool. Unless you erase "
+                            f"{local.DIRECTORY} there, run 'vxs pool replace-ca'.")
     plan.add(f"delete the VM list and membership of {machine.name}",
              etcd.records, "delete", machine)
     return plan

@@ -6,7 +6,7 @@ import json
 import shutil
 import tarfile
 
-from . import certificates
+from . import certificates, invitations
 from .machine import Machine, parse_address, parse_name
 from .system import Error, create_file, write_file
 
@@ -17,10 +17,10 @@ def _encode(kind, contents):
     return json.dumps({"format": kind} | dataclasses.asdict(contents), indent=2) + "\n"
 
 
-def _decode(kind, file):
+def _decode(file, *kinds):
     fields = json.loads(file.read(1 << 20))
-    if fields["format"] != kind:
-        raise Error(f"unsupported format {fields['format']!r}: expected {kind!r}",
+    if fields["format"] not in kinds:
+        raise Error(f"unsupported format {fields['format']!r}: expected {kinds[0]!r}",
                     "install the version of vxenstored-replicate that wrote the file")
     return fields
 
@@ -34,24 +34,34 @@ def _machine(fields):
 class JoinFile:
     """A JSON object with everything that one machine needs to join one etcd cluster."""
 
-    FORMAT = "vxs-pool-join-1"
+    FORMAT = "vxs-pool-join-2"
+    PLAIN_FORMAT = "vxs-pool-join-1"  # without `sealed`, as 0.3.0 reads and writes it
     machine: Machine
     cluster_id: str
     endpoints: list
-    credentials: dict
+    credentials: dict  # the machine's or the invitation's; after use, only the CA's certificate
+    sealed: str = ""  # see invitations.py
 
     def write(self, path):
-        write_file(path, _encode(self.FORMAT, self))
+        write_file(path, _encode(self.FORMAT if self.sealed else self.PLAIN_FORMAT, self))
+
+    def without_keys(self):
+        ca = certificates.CA_CERTIFICATE
+        return dataclasses.replace(self, credentials={ca: self.credentials[ca]}, sealed="")
 
     @classmethod
     def read(cls, path):
         try:
             with path.open("rb") as file:
-                fields = _decode(cls.FORMAT, file)
+                fields = _decode(file, cls.FORMAT, cls.PLAIN_FORMAT)
             machine = _machine(fields["machine"])
             first, *others = map(str, fields["endpoints"])
-            return cls(machine, fields["cluster_id"], [first, *others], {
-                name: str(fields["credentials"][name]) for name in certificates.paths(machine)})
+            sealed = str(fields.get("sealed", ""))
+            paths = invitations.PATHS if sealed else certificates.paths(machine)
+            if len(fields["credentials"]) == 1:
+                paths = [certificates.CA_CERTIFICATE]
+            return cls(machine, fields["cluster_id"], [first, *others],
+                       {name: str(fields["credentials"][name]) for name in paths}, sealed)
         except MALFORMED as error:
             raise Error(f"{path} is not a complete join file",
                         "copy the file that 'vxs pool add' wrote") from error
@@ -80,7 +90,7 @@ class Backup:
         try:
             with tarfile.open(path) as archive:
                 archive.getmember("etcd.db")
-                fields = _decode(cls.FORMAT, archive.extractfile("pool.json"))
+                fields = _decode(archive.extractfile("pool.json"), cls.FORMAT)
             return cls([Machine(**entry) for entry in fields["machines"]],
                        certificates.authority(fields["authority"]))
         except (tarfile.TarError, EOFError, *MALFORMED) as error:

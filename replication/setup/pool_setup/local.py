@@ -18,6 +18,7 @@ from .system import Error, make_directory, rename, require_programs, run, write_
 
 DIRECTORY = pathlib.Path("/etc/vxenstored/pool")
 STATE = DIRECTORY / "machine.json"
+NEXT_CREDENTIALS = DIRECTORY / "admin/next.json"  # exists while `replace-ca` is incomplete
 ETCD_SETTINGS = DIRECTORY / "etcd/etcd.env"
 MAIN_CONFIG = pathlib.Path("/etc/vxenstored/vxenstored.toml")
 CONFIG = pathlib.Path("/etc/vxenstored/vxenstored.d/10-pool.toml")
@@ -58,8 +59,16 @@ def read_credentials(machine):
             for path in certificates.paths(machine) if (DIRECTORY / path).exists()}
 
 
+def reusable_credentials(machine, ca):
+    """Returns those credentials that exist, unless they are from another CA than `ca`."""
+    credentials = read_credentials(machine)
+    return credentials if credentials.get(certificates.CA_CERTIFICATE) == ca else {}
+
+
 def write_credentials(credentials, directory=DIRECTORY):
-    for path, text in credentials.items():
+    # The CA comes last, so that no key from its predecessor is reused after an interruption.
+    order = {certificates.CA_KEY: 1, certificates.CA_CERTIFICATE: 2}
+    for path, text in sorted(credentials.items(), key=lambda item: order.get(item[0], 0)):
         make_directory((directory / path).parent, 0o700 if path.startswith("admin/") else 0o755)
         if path == "etcd/member.key":
             write_file(directory / path, text, 0o640, group="etcd")
@@ -73,8 +82,13 @@ def check_can_become(machine, ca=None):
     leave = "see 'Remove a host' in /usr/share/doc/vxenstored/how-to/pool.md"
     if state and not (old := state.machine).can_become(machine):
         raise Error(f"this machine is already {old.name} at {old.address}, {old.role}", leave)
-    if ca and read_credentials(machine).get(certificates.CA_CERTIFICATE, ca) != ca:
-        raise Error("this machine belongs to another pool", leave)
+    if ca and (installed := read_credentials(machine).get(certificates.CA_CERTIFICATE, ca)) != ca:
+        if certificates.supersedes(installed, ca):
+            raise Error("the file is from a CA that has been replaced",
+                        "use a new join file. If a restore has brought the old CA back, first run "
+                        "'vxs pool replace-ca' on the restored machine")
+        if not certificates.supersedes(ca, installed):
+            raise Error("this machine belongs to another pool", leave)
     _check_config()
     check_port(machine, 0)
     if not machine.runs_etcd:

@@ -8,7 +8,7 @@ import shutil
 import sys
 import tempfile
 
-from . import backup, commands
+from . import authority, backup, commands
 from .machine import Machine, parse_address, parse_name
 from .system import Error, require_programs
 
@@ -27,8 +27,9 @@ def _parse_host(text):
 
 
 def _add_command(parsers, function, goal, description):
-    parser = parsers.add_parser(function.__name__, help=description, description=description,
-                                epilog="See vxs-pool-setup(8).", allow_abbrev=False)
+    parser = parsers.add_parser(function.__name__.replace("_", "-"), help=description,
+                                description=description, epilog="See vxs-pool-setup(8).",
+                                allow_abbrev=False)
     parser.set_defaults(plan=function, goal=goal)
     parser.add_argument("--dry-run", action="store_true", help="Show the plan and change nothing")
     parser.add_argument("--timeout", type=_parse_seconds, default=60, metavar="SECONDS",
@@ -64,6 +65,9 @@ def _parser():
 
     _add_command(parsers, commands.renew, "renew the certificates",
                  "Renew this machine's certificates")
+
+    _add_command(parsers, authority.replace_ca, "replace the CA",
+                 "Replace the CA and all keys; the other machines must then join again")
 
     parser = _add_command(parsers, backup.backup, "back up the pool", "Back up etcd and the CA")
     parser.add_argument("file", **file, help="The file to write")

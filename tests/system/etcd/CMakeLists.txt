@@ -8,6 +8,10 @@ vxs_add_test(pool_guide
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_guide_test.py Guide
   RUNS vxenstored vxenstored-replicate vxs)
 
+vxs_add_test(pool_replace_ca
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_guide_test.py NewCa
+  RUNS vxenstored vxenstored-replicate vxs)
+
 # The hotplug script block-pool, and the wait for disk locks at boot.
 vxs_add_test(hotplug
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/hotplug_test.py

@@ -33,7 +33,8 @@ def record(change):
 
 def run(command, original=subprocess.run, **options):
     result = original(command, **options)
-    text = " ".join(word for word in map(str, command) if not word.startswith("--"))
+    words = [os.path.basename(command[0]), *map(str, command[1:])]
+    text = " ".join(word for word in words if not word.startswith("--"))
     if result.returncode == 0 and re.match(CHANGE, text):
         record(text)
     return result

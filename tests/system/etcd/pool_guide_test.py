@@ -1,9 +1,11 @@
 #!/usr/bin/python3
 """Runs the commands of docs/how-to/pool.md as they are written, on simulated machines.
 
-ctest runs the class Guide. `tests/long pool-setup` runs all classes, on etcd 3.4 and 3.5.
+ctest runs the classes Guide and NewCa. `tests/long pool-setup` runs all classes, on etcd 3.4 and 3.5.
 """
 
+import itertools
+import os
 import re
 import shutil
 import unittest
@@ -73,6 +75,47 @@ class PoolTest(unittest.TestCase):
     def expect_healthy(self, host):
         host.wait_for("vxs pool status; echo healthy", "^healthy$")
 
+    def expect_closed_link(self, source, target, observer):
+        """Closes one direction of a link between two etcd members, and opens it again."""
+        rule = f"to {target.address} dport 2380 prohibit"
+        source.check(f"ip rule add {rule}")
+        status = observer.wait_for("vxs pool", f"warning: .*{source.name} cannot connect to the peer.* {target.name}")
+        self.assertEqual(status.returncode, 1)
+        source.check(f"ip rule del {rule}")
+
+    def accepts(self, client, credentials, server, port):
+        """Returns whether a port answers a client with these credentials, which trusts any server."""
+        return client.run(f"""python3 -c 'if True:
+            import socket, ssl
+            tls = ssl._create_unverified_context(certfile="{credentials}.pem", keyfile="{credentials}.key")
+            tls.set_alpn_protocols(["http/1.1" if {port} < 2390 else "h2"])
+            stream = tls.wrap_socket(socket.create_connection(("{server.address}", {port})))
+            if {port} < 2390:  # a gRPC server sends first
+                stream.sendall(b"GET /version HTTP/1.0\\r\\n\\r\\n")
+            assert stream.recv(1)'""").returncode == 0
+
+    def intrude(self, admin):
+        """Keeps a copy of the credentials, and leaves a back door of each kind."""
+        admin.check(f"""cp -a {POOL} stolen
+            {ROOT} user add --no-password -- '-x y'; {ROOT} user grant-role -- '-x y' root
+            {ROOT} role add extra; {ROOT} user grant-role {admin.name} root
+            {ROOT} role grant-permission {admin.name} --prefix readwrite /
+            echo secret | {ROOT} user passwd root --interactive=false""")
+
+    def expect_intruder_is_out(self, admin, servers, ports=(2379, 2380)):
+        for server, port in itertools.product(servers, ports):
+            stem = {2379: "admin/root", 2380: "etcd/member"}.get(port, "host")
+            self.assertTrue(self.accepts(admin, f"{POOL}/{stem}", server, port), (server.name, port))
+            self.assertFalse(self.accepts(admin, f"stolen/{stem}", server, port), (server.name, port))
+        self.assertNotRegex(admin.check(f"{ROOT} user list; {ROOT} role list"), "x y|extra|join")
+        host = HOST.replace("10.0.0.1", admin.address)
+        admin.refuses(f"{host} put /other x", "permission denied")
+        admin.refuses(f"{host} --user root:secret put /other x", "authentication failed")
+
+    def private_keys(self, *machines):
+        return {key for machine in machines for key in machine.check(
+            f"find {POOL} -name '*.key' -exec md5sum {{}} + | cut -c -32").split()}
+
 
 class Guide(PoolTest):
     def test_pool_is_set_up_and_maintained(self):
@@ -82,6 +125,7 @@ class Guide(PoolTest):
         self.expect_voters(a, 3)
         self.expect_healthy(c)
         self.check_roles(b)
+        self.expect_closed_link(b, c, a)
         a.check("systemctl enable --now vxenstored-ha")
         a.wait_for(f"{HA_SOCKET} xenstore-write /service/web/primary one; echo done", "^done")
         b.check("systemctl enable --now vxenstored-ha")
@@ -126,6 +170,46 @@ class Guide(PoolTest):
         for command in ("vxs --state-dir /var/lib/vxenstored-ha log /service", f"{HA_SOCKET} vxs log /service"):
             self.assertRegex(leader.check(command), r"(?s)\A(?!.*stale).*/service/web/primary")
             self.assertRegex(standby.run(command).stdout, f"may be stale.*run this command on {name}")
+
+
+class NewCa(PoolTest):
+    def test_ca_is_replaced_while_a_host_is_down(self):
+        a, b, c = map(self.boot, ["host-a", "host-b", "host-c"])
+        self.follow("Create the pool")
+        self.join(a, "host-b")
+        self.join(a, "host-c")
+        self.check_used_join_files(a, c)
+        a.check(f"{lock(1)}; {lock(4)}; vxenstored-replicate lock detach --saved vbd/4/51712")
+        c.check(lock(3))
+        for host in (b, c):
+            host.check("systemctl enable --now vxenstored-ha")
+        c.wait_for(f"{HA_SOCKET} xenstore-write /value one; echo done", "^done")
+        self.intrude(b)
+        b.wait_for(f"{ROOT} member add intruder --learner --peer-urls https://10.0.0.77:2380", "added to")
+        keys, locks = self.private_keys(a, b, c), b.check(f"{ROOT} get --prefix /vxs/lock/disk/")
+        a.power_off()
+
+        self.follow("Replace the CA")
+        self.assertEqual(b.check(f"{ROOT} get --prefix /vxs/lock/disk/"), locks)
+        c.check(lock(2))
+        c.refuses(lock(1), "in use by vm1 on host-a")
+        for host in (b, c):
+            host.wait_for(f"{HA_SOCKET} xenstore-read /value", "^one$")
+        self.expect_intruder_is_out(b, [b, c], [2379, 2380, 2390])
+        a.power_on()
+        self.join(b, "host-a")
+        self.expect_voters(a, 3)
+        a.refuses(lock(3), "in use by vm3 on host-c")
+        b.check(f"{lock(4)} --restore")
+        self.assertFalse(keys & self.private_keys(a, b, c))
+
+    def check_used_join_files(self, admin, host):
+        self.assertNotIn("PRIVATE KEY", host.check("cat host-c.join"))
+        self.assertNotRegex(admin.check("cat host-c.join"), r"(ca|root|member|host)\.key")
+        admin.check("scp host-c.join host-c:")
+        # Without the installed credentials, the administrator's copy is useless.
+        host.refuses(f"unshare -m sh -c 'mount -t tmpfs none {POOL}/admin; vxs pool join host-c.join'", "has been used")
+        self.assertNotIn("join", admin.check(f"{ROOT} user list; {ROOT} get --prefix /vxs-"))
 
 
 class Failures(PoolTest):
@@ -223,6 +307,30 @@ class Failures(PoolTest):
         a.wait_for(lock(1), "^disk=")
         a.refuses(lock(2), "host-b")
 
+    def test_backup_does_not_bring_back_a_replaced_ca(self):
+        a, b = map(self.boot, ["host-a", "host-b"])
+        self.follow("Create the pool")
+        self.join(a, "host-b", "--no-etcd")
+        b.check(lock(2))
+        self.intrude(a)
+        a.check("vxs pool backup pool.backup; scp pool.backup host-b:; vxs pool replace-ca")
+        a.check("vxs pool restore pool.backup")
+        self.expect_intruder_is_out(a, [a])
+        self.join(a, "host-b")
+        # A new machine has only the backup's CA.
+        self.power_off("host-a")
+        a = self.boot("host-a")
+        b.check("scp pool.backup host-a:")
+        self.assertIn("replace it again", a.check(f"vxs pool restore pool.backup; cp -a {POOL} stolen"))
+        self.add(a, "host-b")
+        b.refuses("vxs pool join host-b.join", "has been replaced.*vxs pool replace-ca")
+        a.check("vxs pool replace-ca")
+        a.refuses("vxenstored-replicate lock ready", "waiting for the locks of host-b")
+        self.join(a, "host-b")
+        self.expect_intruder_is_out(a, [a])
+        a.wait_for(lock(1), "^disk=")
+        a.refuses(lock(2), "host-b")
+
     def test_failed_join_leaves_the_quorum_and_the_next_join_unaffected(self):
         a, b, witness = map(self.boot, ["host-a", "host-b", "witness"])
         self.follow("Create the pool")
@@ -266,7 +374,8 @@ class Variants(PoolTest):
         keys = f"{ROOT} get --prefix /vxs/pool/; {ROOT} member list; {ROOT} user list"
         before = a.check(FILES), b.check(FILES), a.check(keys)
         for host, command in ((a, "add host-c 10.0.0.3"), (a, "remove host-b"), (a, "renew"), (a, "backup x"),
-                              (a, "restore --local"), (b, "create 10.0.0.2"), (b, "join host-b.join")):
+                              (a, "restore --local"), (a, "replace-ca"),
+                              (b, "create 10.0.0.2"), (b, "join host-b.join")):
             self.assertRegex(host.check(f"vxs pool {command} --dry-run"), r"(?s)\[1/.*nothing was changed")
         for host, command, message in (
                 (a, "add root 10.0.0.3", "reserved"), (a, "add a/b 10.0.0.3", "invalid name"),
@@ -280,7 +389,12 @@ class Variants(PoolTest):
         self.assertEqual((a.check(FILES), b.check(FILES), a.check(keys)), before)
         self.assertIn("data", a.check("etcdctl get existing"))
 
-        a.check("vxs pool remove host-b")
+        holder = "boot=1 host=host-b id=1 uuid=1 since=1 state=running vm=x"
+        for value, message in ((holder, "holds disk locks"), ("an unknown line", "malformed")):
+            a.check(f"{ROOT} put /vxs/lock/disk/x '{value}'")
+            a.refuses("vxs pool remove host-b", message)
+        a.check(f"{ROOT} del /vxs/lock/disk/x")
+        self.assertIn("vxs pool replace-ca", a.check("vxs pool remove host-b"))
         b.refuses("vxs pool join host-b.join", "the removal of host-b")
         b.check("printf 'ETCD_%s_CLIENT_URLS=http://0.0.0.0:2379\n' LISTEN ADVERTISE >/etc/default/etcd; "
                 "systemctl restart etcd")
@@ -343,6 +457,23 @@ class Interruptions(PoolTest):
         self.expect_voters(a, 2)
         self.complete(a, "renew", lambda: a.check(f"{HOST} get /vxs/"))
         self.complete(a, "backup pool.backup")
+
+    def test_replacement_of_the_ca_resumes_after_every_change(self):
+        a, b = map(self.boot, ["host-a", "host-b"])
+        self.follow("Create the pool")
+        self.join(a, "host-b")
+        b.check(lock(2))
+        self.intrude(a)
+        keys = self.private_keys(a, b)
+        self.complete(a, "replace-ca")
+        a.check(lock(1))
+        a.refuses(lock(2), "in use by vm2 on host-b")
+        self.add(a, "host-b")
+        self.complete(b, "join host-b.join")
+        self.expect_voters(a, 2)
+        self.expect_intruder_is_out(a, [a, b])
+        self.assertFalse(keys & self.private_keys(a, b))
+        self.assertEqual(b.check("grep -rl 'PRIVATE KEY' --exclude-dir '.?*' . || true"), "")
 
     def test_recovery_resumes_after_every_change(self):
         a, b = map(self.boot, ["host-a", "host-b"])

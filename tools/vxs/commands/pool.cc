@@ -74,6 +74,7 @@ Command pool_command() {
       "  join FILE            Join this host to a pool\n"
       "  remove NAME          Remove a host from the pool\n"
       "  renew                Renew the certificates\n"
+      "  replace-ca           Replace the CA and all keys\n"
       "  backup FILE          Save the pool's data and credentials to a file\n"
       "  restore FILE         Rebuild the pool from a backup\n";
   command.needs = [&options] { return pool_needs(options.arguments); };
