@@ -94,7 +94,7 @@ Result<void> check_has_no_locks(Etcd& etcd, const PoolMachine& host) {
     if (holder == holders->end()) continue;
     const std::string advice =
         holder->is_saved() ? fmt::format(
-                                 "restore {} on another host, or discard its saved image and run "
+                                 "restore and migrate {}, or discard its saved image and run "
                                  "'vxs pool release {} --disk {}'",
                                  holder->vm, host.name, protocol::escaped(disk))
                            : "migrate or shut down the VMs that 'vxs pool locks' lists";

@@ -200,7 +200,7 @@ class NewCa(PoolTest):
         self.join(b, "host-a")
         self.expect_voters(a, 3)
         a.refuses(lock(3), "in use by vm3 on host-c")
-        b.check(f"{lock(4)} --restore")
+        a.check(f"{lock(4)} --restore")
         self.assertFalse(keys & self.private_keys(a, b, c))
 
     def check_used_join_files(self, admin, host):
