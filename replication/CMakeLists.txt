@@ -27,9 +27,11 @@ vxs_library(vxs_replication
     locks/lock_store.cc
     locks/mount_table.cc
     locks/release.cc
+    locks/release_list.cc
     proxy/proxy.cc
     proxy/proxy_session.cc
     vms/domain_monitor.cc
+    vms/old_mirrors.cc
     vms/pool_reader.cc
     vms/pool_vms.cc
     vms/vm_entry.cc
