@@ -1,5 +1,6 @@
 // `vxs pool vms` and `vxs pool watch`: list the VMs of all hosts.
 #include "replication/vms/pool_vms.hh"
+#include "replication/locks/lock_store.hh"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -33,6 +34,12 @@ Result<Hosts> read_hosts(Etcd& etcd, bool last_boot) {
   std::erase_if(hosts, [](const PoolStore& store) {
     return store.leader && !is_mirror(store.leader->state) && store.vms.empty();
   });
+  if (std::ranges::all_of(hosts, &PoolStore::is_reachable)) return hosts;
+  if (const auto view = read_lock_view(etcd, ""); view && view->epoch.number != 0) {
+    const auto awaited = view->epoch.awaited(view->observation.members);
+    for (PoolStore& host : hosts)
+      host.is_awaited = !host.is_reachable() && awaited.contains(host.name);
+  }
   return hosts;
 }
 
@@ -54,7 +61,7 @@ OtherHosts find_other_hosts(const std::vector<DuplicateVm>& duplicates) {
 /// Returns the fields of a "pool_vm" object.
 Json vm_json(const VmEntry& vm, const PoolStore& host, const OtherHosts& other_hosts) {
   const auto others = other_hosts.find(&vm);
-  return {{"vm", or_null(vm.name())},
+  return {{"vm", or_null(vm.name)},
           {"host", host.name},
           {"host_reachable", host.is_reachable()},
           {"uuid", vm.uuid},
@@ -62,7 +69,6 @@ Json vm_json(const VmEntry& vm, const PoolStore& host, const OtherHosts& other_h
           {"start_time", parse_timestamp(vm.since) ? Json(vm.since) : Json()},
           {"duplicate_hosts", others == other_hosts.end() ? Json::array() : Json(others->second)},
           {"disks", vm.disks},
-          {"values", vm.nodes},
           {"removed", false}};
 }
 
@@ -76,6 +82,7 @@ constexpr const char* kVmRowFormat = "{:<24} {:<36} {:<20} {:>5} {}{}\n";
 /// Returns the note at the end of each of the host's rows.
 std::string host_note(const PoolStore& host) {
   const std::int64_t age = host.heartbeat_age().value_or(0);
+  if (host.is_awaited) return "  host state unknown since etcd was restored";
   if (age > kUnreachableAfterSeconds) return "  host unreachable for " + format_age(age);
   if (!host.heartbeat_age()) return "  host state unknown";
   if (host.xenstore.unreachable_since.empty()) return {};
@@ -94,10 +101,10 @@ void print_error(const std::string& text) {
 
 std::string describe_duplicate(const DuplicateVm& duplicate) {
   const VmEntry& first = *duplicate.instances.front().vm;
-  const bool use_uuid = duplicate.has_same_uuid || first.name().empty();
+  const bool use_uuid = duplicate.has_same_uuid || first.name.empty();
   return fmt::format(
       "duplicate VM {}: {}. This can corrupt its disks: stop all but one immediately",
-      use_uuid ? first.uuid : protocol::escaped(first.name()), describe_instances(duplicate));
+      use_uuid ? first.uuid : protocol::escaped(first.name), describe_instances(duplicate));
 }
 
 /// Prints the selected VMs and returns the exit status. A duplicate VM among them is an error.
@@ -123,7 +130,7 @@ int print_vms(const Hosts& hosts, const VmsOptions& options) {
       if (options.json) {
         print_json(vm_json(vm, host, other_hosts));
       } else {
-        print_row(protocol::escaped(vm.name()), vm.uuid, host.name, vm.domid,
+        print_row(protocol::escaped(vm.name), vm.uuid, host.name, vm.domid,
                   protocol::escaped(vm.since), note);
       }
     }
@@ -168,7 +175,13 @@ int run(Context& context, const VmsOptions& options) {
                             .value());
   }
   const int status = print_vms(*hosts, options);
-  if (const std::int64_t age = host->heartbeat_age().value_or(0); age > kUnreachableAfterSeconds) {
+  if (host->is_awaited) {
+    fmt::print(stderr,
+               "warning: {} has not joined again since etcd was restored, and may be running these "
+               "or other VMs\n",
+               host->name);
+  } else if (const std::int64_t age = host->heartbeat_age().value_or(0);
+             age > kUnreachableAfterSeconds) {
     fmt::print(stderr,
                "warning: {} has been unreachable for {}. Make sure it is powered off before you "
                "start its VMs on another host\n",

@@ -10,20 +10,20 @@
 
 namespace vxs::replication {
 
-/// Returns the request whose reply is the argument of JournalMirror::resume_from().
+/// Returns the request whose reply is the argument of UploadPlanner::resume_from().
 [[nodiscard]] ReadRequest journal_keys_request(std::string_view store);
 
 class JournalUpload {
  public:
-  /// `env` and `budget` must outlive this object.
-  JournalUpload(Env& env, const ReplicatorOptions& options, MirrorBudget* budget = nullptr);
+  /// `env` must outlive this object.
+  JournalUpload(Env& env, const ReplicatorOptions& options);
 
   /// Gives access to resume_from(), before the first next().
-  [[nodiscard]] JournalMirror& files() noexcept { return *files_; }
+  [[nodiscard]] UploadPlanner& files() noexcept { return *files_; }
   /// Makes the next call of next() scan the directory.
   void wake() noexcept { is_woken_ = true; }
   /// Returns the changes to commit now, if any. With `is_heartbeat_due`, it always returns a batch;
-  /// if the journal cannot be read, that batch is empty and postponed.
+  /// if the journal cannot be read, that batch is empty and has `is_unreadable` set.
   [[nodiscard]] std::optional<Batch> next(Time now, bool is_heartbeat_due);
   /// Returns the action to take if next() has returned nothing.
   [[nodiscard]] Wait wait(Time next_heartbeat) const;
@@ -42,7 +42,7 @@ class JournalUpload {
  private:
   enum class InFlight : std::uint8_t { kNothing, kSomeRecords, kAllRecords };
 
-  std::unique_ptr<JournalMirror> files_;
+  std::unique_ptr<UploadPlanner> files_;
   Time interval_, next_scan_ = Time::min(), failing_since_{};
   std::optional<Time> caught_up_at_;
   std::string error_;

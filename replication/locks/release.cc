@@ -28,6 +28,7 @@ class HostRelease {
                         "shut down the VM, or release the lock of a saved VM with --disk");
       }
       VXS_TRY(await_silence());
+      VXS_TRY(retry_for(request_.timeout, [this] { return check_one_cluster(etcd_); }));
       if (request_.fence) {
         VXS_TRY(request_.fence());
       } else if (needs_dead_host_ && request_.check_is_off) {
@@ -39,6 +40,7 @@ class HostRelease {
       if (!request_.on_released) continue;
       for (const Holder& holder : lock.second) request_.on_released(lock.first, holder);
     }
+    VXS_TRY(add_to_list());
     if (waiting_epoch_.empty()) return false;
     VXS_TRY(retry_for(request_.timeout, [this] { return declare_dead(); }));
     return true;
@@ -47,9 +49,11 @@ class HostRelease {
  private:
   /// Determines the scope of the release.
   Result<void> select() {
+    VXS_TRY(check_one_cluster(etcd_));
     const LockView own = VXS_TRY(HostLocks(etcd_, caller_).checked_view());
     const LockView view = VXS_TRY(read_lock_view(etcd_, request_.host));
     const LockTable table = VXS_TRY(read_lock_table(etcd_));
+    first_view_ = view;
     for (const auto& [disk, holders] : table) {
       if (!request_.disk.empty() && disk != request_.disk) continue;
       if (!holders && disk == request_.disk) return tl::unexpected(malformed_lock(disk));
@@ -86,8 +90,12 @@ class HostRelease {
       const auto verdict = watch.observe(revision, interval_);
       if (verdict == HeartbeatWatch::Verdict::kSilent) return {};
       if (verdict == HeartbeatWatch::Verdict::kAlive) {
-        return rejected("it is sending heartbeats, so its VMs may be running",
-                        "check the host's name; shut down the VMs there, or power the host off");
+        return rejected(
+            "it is sending heartbeats, so its VMs may be running",
+            waiting_epoch_.empty()
+                ? "check the host's name; shut down the VMs there, or power the host off"
+                : "let it report its locks: repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' "
+                  "for it");
       }
     }
   }
@@ -132,6 +140,29 @@ class HostRelease {
     });
   }
 
+  /// Makes the release outlast a restore of etcd. The caller may be the only survivor.
+  Result<void> add_to_list() {
+    const LocalLocks updated = VXS_TRY(update_local_locks(caller_, [&](LocalLocks& local) {
+      for (const auto& [disk, holders] : locks_) {
+        for (const Holder& holder : holders) {
+          std::erase_if(local.locks, [&holder](const LocalLock& lock) {
+            return lock.is_saved() && lock.holder.id == holder.id;
+          });
+        }
+      }
+      const ReleaseList known = merge_releases(first_view_.releases, local.releases);
+      local.releases.insert(
+          {.number = known.empty() ? 1 : known.rbegin()->number + 1,
+           .epoch_id = first_view_.epoch.id,
+           .host = request_.host,
+           .disk = request_.disk.empty() ? ForcedRelease::kAllDisks : request_.disk});
+    }));
+    return retry_for(request_.timeout, [&]() -> Result<void> {
+      LockView view = VXS_TRY(read_lock_view(etcd_, request_.host));
+      return publish_releases(etcd_, view, updated.releases);
+    });
+  }
+
   Result<void> declare_dead() {
     LockView view = VXS_TRY(read_lock_view(etcd_, request_.host));
     if (view.epoch.id != waiting_epoch_)
@@ -148,6 +179,7 @@ class HostRelease {
   std::set<std::string> writing_boots_;   ///< the boots of those that are not saved
   std::string waiting_epoch_;             ///< the ID of the epoch, if it waits for the host
   bool needs_dead_host_ = true;           ///< otherwise only `writing_boots_` must be silent
+  LockView first_view_;                   ///< as select() has read it
   std::chrono::milliseconds interval_ = kLockHeartbeatInterval;
   std::int64_t silent_until_ = 0;  ///< etcd's revision at the end of await_silence()
 };
