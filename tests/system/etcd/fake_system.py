@@ -17,6 +17,7 @@ import time
 UNIT_DIRS = [pathlib.Path(os.environ["VXS_SOURCE_DIR"], "systemd"), pathlib.Path("/lib/systemd/system")]
 ENABLED = pathlib.Path("/etc/enabled-units")
 TIMEOUT = 90  # systemd's default for starting and stopping a service
+ETCD_STOP_TIMEOUT = 10  # Without a quorum, etcd may not exit until systemd kills it.
 
 
 def assignments(text):
@@ -69,9 +70,12 @@ def is_running(unit):
 def stop(unit):
     if pid := is_running(unit):
         os.kill(pid, signal.SIGTERM)
-    deadline = time.monotonic() + TIMEOUT
+    start_time = time.monotonic()
     while is_running(unit):
-        assert time.monotonic() < deadline, f"{unit} did not stop"
+        elapsed = time.monotonic() - start_time
+        assert elapsed < TIMEOUT, f"{unit} did not stop"
+        if unit == "vxenstored-etcd" and elapsed > ETCD_STOP_TIMEOUT:
+            os.kill(pid, signal.SIGKILL)
         # Delay: the polling interval.
         time.sleep(0.02)
 
