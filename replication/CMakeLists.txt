@@ -1,6 +1,7 @@
 vxs_library(vxs_replication
   SOURCES
     etcd/discovery.cc
+    pool/machines.cc
     pool/members.cc
     journal/journal_chunks.cc
     journal/upload_planner.cc
@@ -26,6 +27,7 @@ vxs_library(vxs_replication
     locks/lock_store.cc
     locks/mount_table.cc
     locks/release.cc
+    locks/release_list.cc
     proxy/proxy.cc
     proxy/proxy_session.cc
     vms/domain_monitor.cc
@@ -38,6 +40,7 @@ vxs_library(vxs_replication
     health/etcd_checks.cc
     health/host_checks.cc
     health/lock_checks.cc
+    health/peer_links.cc
     health/pool_checks.cc
     health/pool_snapshot.cc
   LINK vxs_client_query vxs_journal)
@@ -54,6 +57,7 @@ vxs_library(vxs_replication_grpc
     grpc/client.cc
     grpc/endpoints.cc
     grpc/member_metrics.cc
+    grpc/peer_probe.cc
     grpc/tcp_listener.cc
     grpc/tls.cc
     grpc/tunnel.cc
@@ -83,6 +87,7 @@ vxs_executable(vxenstored-replicate
     app/mirror_command.cc
     app/options.cc
     app/os.cc
+    app/records_command.cc
     app/serve_command.cc
     app/setup_command.cc
     app/status_file.cc

@@ -6,10 +6,13 @@
 #include <cerrno>
 
 #include "protocol/escape.hh"
+#include "replication/pool/machines.hh"
 #include "replication/pool/members.hh"
 
 namespace vxs::replication {
 namespace {
+
+constexpr const char* kReleasesKey = "/vxs/lock/releases";
 
 /// Returns the guard that holds while `key` is as in `page`, the reply to a read of that key.
 Guard guard_unchanged(const std::string& key, const Page& page) {
@@ -67,12 +70,14 @@ const LockReport* LockView::find_report(const std::string& boot_id) const {
 
 Result<LockView> read_lock_view(Etcd& etcd, const std::string& host) {
   const std::array requests{ReadRequest{.from = kEpochKey}, members_request(),
-                            lock_reports_request(host)};
+                            lock_reports_request(host), ReadRequest{.from = kReleasesKey}};
   const std::vector<Page> pages = VXS_TRY(etcd.read_batch(requests));
   const EtcdMembership cluster = VXS_TRY(etcd.membership());
   LockView view;
   view.epoch_guard = guard_unchanged(kEpochKey, pages.at(0));
   view.epoch = parse_epoch(view.epoch_guard.value).value_or(Epoch{});
+  view.releases_guard = guard_unchanged(kReleasesKey, pages.at(3));
+  view.releases = parse_releases(view.releases_guard.value);
   Observation& observation = view.observation;
   observation.epoch_number = view.epoch.number;
   observation.epoch_id = view.epoch.id;
@@ -81,7 +86,10 @@ Result<LockView> read_lock_view(Etcd& etcd, const std::string& host) {
   for (const EtcdMember& member : cluster.members) {
     if (!member.is_learner) observation.cluster.voters.insert(fmt::format("{:x}", member.id));
   }
-  for (const Member& member : parse_members(pages.at(1))) observation.members.insert(member.name);
+  for (const Member& member : parse_members(pages.at(1))) {
+    observation.members.insert(member.name);
+    if (member.name == host) view.added_at = member.revision;
+  }
   for (const KeyValue& entry : pages.at(2).keys) {
     if (auto report = parse_lock_report(entry)) {
       observation.sequence = std::max(observation.sequence, report->sequence);
@@ -103,11 +111,50 @@ Result<void> write_epoch(Etcd& etcd, LockView& view, const Epoch& epoch) {
   return {};
 }
 
+Result<void> publish_releases(Etcd& etcd, LockView& view, const ReleaseList& releases) {
+  ReleaseList merged = merge_releases(view.releases, releases);
+  if (merged == view.releases) return {};
+  const std::string value = format_releases(merged);
+  const Transaction transaction{.guards = {view.releases_guard}, .puts = {{kReleasesKey, value}}};
+  view.releases_guard.revision = VXS_TRY(commit_or_fail(etcd, transaction));
+  view.releases_guard.value = value;
+  view.releases = std::move(merged);
+  return {};
+}
+
 Result<std::int64_t> commit_or_fail(Etcd& etcd, const Transaction& transaction) {
   const CommitResult result = etcd.commit(transaction);
   if (result.outcome == CommitResult::Outcome::kCommitted) return result.revision;
   if (result.outcome == CommitResult::Outcome::kUnknown) return io_error(result.error);
   return io_error("another client changed the locks at the same time", EAGAIN);
+}
+
+Result<std::vector<std::string>> read_etcd_urls(Etcd& etcd) {
+  const std::vector<PoolMachine> machines = VXS_TRY(read_machines(etcd));
+  std::vector<std::string> urls;
+  for (const PoolMachine& machine : machines) {
+    const auto address = parse_address(machine.address);
+    if (machine.runs_etcd && address)
+      urls.push_back("https://" + address->substr(0, address->rfind(':')));
+  }
+  return urls;
+}
+
+Result<void> check_one_cluster(Etcd& etcd) {
+  const auto urls = read_etcd_urls(etcd);
+  const ClusterSurvey survey = etcd.survey(urls.value_or(std::vector<std::string>{}));
+  if (survey.conflict) return tl::unexpected(*survey.conflict);
+  if (!urls) return tl::unexpected(urls.error());
+  return {};
+}
+
+Error with_outage_advice(Error error) {
+  if (error.kind == Error::Kind::kIo && error.hint.empty()) {
+    error.hint =
+        "check 'journalctl -u vxenstored-etcd' on etcd's members. If the pool was restored or this "
+        "host was removed, repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' for it";
+  }
+  return error;
 }
 
 Result<PoolLocks> read_pool_locks(Etcd& etcd) {
@@ -117,8 +164,14 @@ Result<PoolLocks> read_pool_locks(Etcd& etcd) {
   locks.reports = std::move(view.reports);
   const bool is_unused = view.epoch.number == 0 && locks.table.empty() && locks.reports.empty();
   const Epoch epoch = check_epoch(view.epoch, view.observation, {});
-  if (!epoch.is_open() && !is_unused)
+  if (!epoch.is_open() && !is_unused) {
     locks.blocked = blocked_error(epoch, view.observation.members).text();
+    locks.awaited = epoch.awaited(view.observation.members);
+  }
+  if (const auto single = check_one_cluster(etcd); !single) {
+    if (single.error().code != EBUSY) return tl::unexpected(single.error());
+    locks.blocked = single.error().text();
+  }
   return locks;
 }
 

@@ -8,10 +8,19 @@ vxs_add_test(pool_guide
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_guide_test.py Guide
   RUNS vxenstored vxenstored-replicate vxs)
 
+vxs_add_test(pool_replace_ca
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_guide_test.py NewCa
+  RUNS vxenstored vxenstored-replicate vxs)
+
 # The hotplug script block-pool, and the wait for disk locks at boot.
 vxs_add_test(hotplug
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/hotplug_test.py
   RUNS vxenstored-replicate)
+
+# The disk locks with a hung file server, a hung daemon and a restored etcd.
+vxs_add_test(lock_faults
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/lock_faults_test.py
+  RUNS vxenstored vxenstored-replicate vxs)
 
 # Sets the system clock of one process back. vxs_preload_library() would define syscall() too.
 add_library(clock_step SHARED clock_step.cc)
