@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <set>
+#include <utility>
 #include <variant>
 
 #include "daemon/logging/spdlog.hh"
@@ -18,14 +19,15 @@ namespace {
 /// error may be only a timeout that hides the real cause.
 class StallLogger {
  public:
-  /// Reports an error that started at `since`, or success if `error` is empty.
-  void update(const std::string& error, Time since) {
+  /// Reports an error that started at `since`, or success if `error` is empty. Errors with the same
+  /// `code`, other than 0, have the same cause.
+  void update(const std::string& error, Time since, int code = 0) {
     if (error.empty() && !logged_causes_.empty()) {
       spdlog::info("replication resumed after {} s", (now() - since_) / std::chrono::seconds(1));
     }
     if (error.empty()) return logged_causes_.clear();
     if (logged_causes_.empty()) since_ = since;
-    const std::string cause = error.substr(error.find(": ") + 1);  // strip the member's address
+    const std::pair cause(code, code == 0 ? error : std::string());
     if (logged_causes_.size() < kMaxCauses && logged_causes_.insert(cause).second) {
       spdlog::warn("replication stalled: {}", error);
     }
@@ -33,7 +35,7 @@ class StallLogger {
 
  private:
   static constexpr std::size_t kMaxCauses = 8;
-  std::set<std::string> logged_causes_;
+  std::set<std::pair<int, std::string>> logged_causes_;
   Time since_{};
 };
 
@@ -69,7 +71,8 @@ class Loop {
     const auto page = etcd_.read(read);
     // etcd still serves reads when it is full or when we lack write permission, so a successful
     // read must not clear a write error.
-    if (!page || !last_write_failed_) record_result(page ? std::string() : page.error().text());
+    if (!page) record_result(page.error().text(), page.error().code);
+    if (page && !last_write_failed_) record_result({}, 0);
     replicator_.on_reply(sent_at, now(), page);
     host_.process_events(sent_at);
   }
@@ -77,7 +80,7 @@ class Loop {
     const Time sent_at = now();
     const CommitResult committed = etcd_.commit(*commit.transaction);
     last_write_failed_ = !committed.error.empty();
-    record_result(committed.error);
+    record_result(committed.error, committed.error_code);
     if (committed.error.empty()) status_.record_commit(now() - sent_at);
     replicator_.on_reply(sent_at, now(), committed);
     host_.process_events(sent_at);
@@ -105,12 +108,12 @@ class Loop {
     logged_obstacle_ = replicator_.obstacle();
     if (!logged_obstacle_.empty()) spdlog::error("cannot serve: {}", logged_obstacle_);
   }
-  void record_result(const std::string& error) {
+  void record_result(const std::string& error, int code) {
     error_ = error;
     if (error.empty()) last_success_ = now();
-    if (!error.empty()) status_.record_error(error);
+    if (!error.empty()) status_.record_error(code);
     if (error.empty() || now() - last_success_ > kStallThreshold)
-      etcd_stalls_.update(error, last_success_);
+      etcd_stalls_.update(error, last_success_, code);
   }
 
   /// Describes the current etcd outage for the status file, or returns "" if there is none.

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
@@ -14,18 +15,25 @@ namespace vxs::replication {
 namespace {
 
 constexpr Time kUpdateInterval = std::chrono::seconds(1);
-/// Limits the number of distinct errors, because etcd can return arbitrary messages.
-constexpr std::size_t kMaxErrorKinds = 8;
 
 double seconds(Time time) { return std::chrono::duration<double>(time).count(); }
 double milliseconds(Time time) { return 1000 * seconds(time); }
 
-/// Reduces an error such as "etcd at 10.0.0.1:2379: Deadline Exceeded" to its cause, without the
-/// member's address or any advice.
-std::string error_kind(const std::string& error) {
-  const std::size_t separator = error.find(": ");
-  const std::string kind = separator == std::string::npos ? error : error.substr(separator + 2);
-  return kind.substr(0, kind.find_first_of(".;?\n"));
+const char* error_kind(int code) {
+  switch (code) {
+    case ECONNREFUSED:
+      return "cannot connect";
+    case ETIMEDOUT:
+      return "timeout";
+    case EHOSTDOWN:
+      return "unavailable";
+    case EACCES:
+      return "permission denied";
+    case ENOSPC:
+      return "database full";
+    default:
+      return "other";
+  }
 }
 
 const char* role_name(const Replicator& replicator) {
@@ -60,10 +68,7 @@ void StatusFile::record_commit(Time latency) {
   max_latency_ = std::max(max_latency_, latency);
 }
 
-void StatusFile::record_error(const std::string& error) {
-  const std::string kind = error_kind(error);
-  if (errors_.size() < kMaxErrorKinds || errors_.contains(kind)) ++errors_[kind];
-}
+void StatusFile::record_error(int code) { ++errors_[error_kind(code)]; }
 
 void StatusFile::update(const Replicator& replicator, const std::string& outage,
                         bool is_leader_unreachable) {

@@ -26,8 +26,8 @@ class StatusFile {
 
   /// Records the latency of a transaction that etcd has processed.
   void record_commit(Time latency);
-  /// Counts an error from etcd or the network.
-  void record_error(const std::string& error);
+  /// Counts an error from etcd or the network, by its code (see Etcd).
+  void record_error(int code);
   /// Counts a failover to this host.
   void record_failover() { ++failovers_; }
   /// Rewrites the file once per second, and whenever the role or the leader changes. `outage`

@@ -66,6 +66,7 @@ struct CommitResult {
   std::int64_t revision = 0;  ///< for kCommitted: the revision of the transaction
   std::string error{};        ///< for kUnknown: the error from etcd or the network
   std::uint64_t cluster = 0;  ///< for kCommitted: the ID of the cluster
+  int error_code = 0;         ///< for kUnknown: see Etcd
 };
 
 /// etcd's default limit on the operations in one transaction, and separately on its comparisons. A
@@ -118,7 +119,9 @@ struct ClusterSurvey {
   std::vector<std::string> unused_urls{};  ///< one URL of each cluster that the client does not use
 };
 
-/// A connection to an etcd cluster. All calls block. Errors are messages for the user.
+/// A connection to an etcd cluster. All calls block. Errors are messages for the user. The
+/// Error::code of a failed call is ECONNREFUSED, ETIMEDOUT, EHOSTDOWN (the member cannot serve),
+/// EACCES, ENOSPC (the database is full) or 0.
 class Etcd {
  public:
   virtual ~Etcd() = default;

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <chrono>
 #include <future>
 #include <set>
@@ -133,10 +134,11 @@ class Client final : public Etcd {
 
   CommitResult commit(const Transaction& transaction) override {
     const auto connection = endpoints_.select();
-    if (!connection) return {.error = connection.error().text()};
+    if (!connection)
+      return {.error = connection.error().text(), .error_code = connection.error().code};
     const auto response = call(*connection, &pb::KV::Stub::AsyncTxn, encode(transaction),
                                first_changed_key(transaction));
-    if (!response) return {.error = response.error().text()};
+    if (!response) return {.error = response.error().text(), .error_code = response.error().code};
     return {.outcome = response->succeeded() ? CommitResult::Outcome::kCommitted
                                              : CommitResult::Outcome::kGuardFailed,
             .revision = response->header().revision(),
@@ -260,17 +262,17 @@ class Client final : public Etcd {
       last_member_ = connection.view.member;
       return std::move(pending->response);
     }
-    std::string error = endpoints_.record_failure(status);
+    Error error = endpoints_.record_failure(status);
     if (status.error_message().find("space exceeded") != std::string::npos) {
-      return with_hint(io_error(std::move(error)), kNoSpaceHint);
+      return with_hint(io_error(std::move(error.message), ENOSPC), kNoSpaceHint);
     }
     if (status.error_code() == grpc::StatusCode::PERMISSION_DENIED) {
       return with_hint(
-          io_error(fmt::format("{} for {}", error, subject)),
+          io_error(fmt::format("{} for {}", error.message, subject), EACCES),
           "the etcd user is the certificate's common name: check cert and name in [replication], "
           "and that this host has been added to the pool ('vxs pool add')");
     }
-    return io_error(std::move(error));
+    return tl::unexpected(std::move(error));
   }
 
   /// Tries the endpoints in turn. Only for requests that change nothing.

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <filesystem>
 #include <thread>
 #include <utility>
@@ -132,7 +133,7 @@ Result<Endpoints::Connection> Endpoints::select() {
   return Connection{endpoints_[current_].channel, *endpoints_[current_].view};
 }
 
-std::string Endpoints::record_failure(const grpc::Status& status) {
+Error Endpoints::record_failure(const grpc::Status& status) {
   Endpoint& endpoint = endpoints_[current_++];
   endpoint.error = describe(endpoint, status);
   if (is_call_timeout(status) || status.error_code() == grpc::StatusCode::UNAVAILABLE) {
@@ -160,7 +161,8 @@ std::vector<ClusterView> Endpoints::latest_views(Clock::duration patience) {
   start_probes(kEndpointRetry);
   for (const Endpoint& endpoint : endpoints_) {
     const auto deadline = endpoint.probed_at + patience;
-    while (endpoint.probe && !endpoint.view && endpoint.error.empty() && Clock::now() < deadline)
+    while (endpoint.probe && !endpoint.view && endpoint.error.message.empty() &&
+           Clock::now() < deadline)
       wait_for_probe(deadline);
   }
   return views();
@@ -200,7 +202,7 @@ void Endpoints::start_probe(Endpoint& endpoint) {
     views_changed_ = true;
     auto channel = open_etcd_channel(endpoint.url, options_);
     if (!channel) {
-      endpoint.error = channel.error().text();
+      endpoint.error = {.message = channel.error().text()};
       return;
     }
     endpoint.channel = *std::move(channel);
@@ -218,11 +220,11 @@ void Endpoints::collect_probes() {
       if (const grpc::Status status = probe->finish(); status.ok()) {
         endpoint.view = {endpoint.url, probe->response.header().member_id(),
                          to_membership(probe->response)};
-        endpoint.error.clear();
+        endpoint.error = {};
       } else {
         endpoint.error = describe(endpoint, status);
         if (status.error_code() == grpc::StatusCode::PERMISSION_DENIED) {
-          endpoint.error += " for the member list. If this is etcd 3.5.28, upgrade it";
+          endpoint.error.message += " for the member list. If this is etcd 3.5.28, upgrade it";
         }
         endpoint.view.reset();
         endpoint.channel.reset();
@@ -272,10 +274,11 @@ Result<ClusterView> Endpoints::choose() const {
   }
   // An error from a server is more informative than a failure to connect.
   const Endpoint& best = *std::ranges::max_element(endpoints_, {}, [](const Endpoint& each) {
-    return std::pair(each.error.find("etcdserver:") != std::string::npos, each.is_connected());
+    return std::pair(each.error.message.find("etcdserver:") != std::string::npos,
+                     each.is_connected());
   });
-  if (!best.error.empty()) return io_error(best.error);
-  return io_error(describe(best, {grpc::StatusCode::DEADLINE_EXCEEDED, "Deadline Exceeded"}));
+  if (!best.error.message.empty()) return tl::unexpected(best.error);
+  return tl::unexpected(describe(best, {grpc::StatusCode::DEADLINE_EXCEEDED, "Deadline Exceeded"}));
 }
 
 bool Endpoints::is_conclusive(const ClusterView& view) const {
@@ -332,16 +335,21 @@ void Endpoints::add(const std::vector<EtcdUrl>& urls) {
   }
 }
 
-std::string Endpoints::describe(const Endpoint& endpoint, const grpc::Status& status) const {
+Error Endpoints::describe(const Endpoint& endpoint, const grpc::Status& status) const {
   std::string error = fmt::format("etcd at {}: ", endpoint.url.target);
   if (!endpoint.view && !endpoint.is_connected()) {
-    return error + "cannot connect; " + connection_advice(endpoint.url, options_);
+    return {.code = ECONNREFUSED,
+            .message = error + "cannot connect; " + connection_advice(endpoint.url, options_)};
   }
   error += status.error_message();
-  if (!is_call_timeout(status)) return error;
+  if (!is_call_timeout(status)) {
+    return {.code = status.error_code() == grpc::StatusCode::UNAVAILABLE ? EHOSTDOWN : 0,
+            .message = error};
+  }
   error += fmt::format("; no reply within {} ms", options_.call_timeout.count());
-  if (options_.timeout_setting.empty()) return error;
-  return error + ". If etcd is healthy but slow or distant, raise " + options_.timeout_setting;
+  if (!options_.timeout_setting.empty())
+    error += ". If etcd is healthy but slow or distant, raise " + options_.timeout_setting;
+  return {.code = ETIMEDOUT, .message = error};
 }
 
 }  // namespace vxs::replication

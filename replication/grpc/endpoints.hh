@@ -39,7 +39,7 @@ class Endpoints {
   [[nodiscard]] Result<Connection> select();
   /// Records that the call after select() failed, and moves on to the next endpoint. Returns the
   /// message for the user.
-  [[nodiscard]] std::string record_failure(const grpc::Status& status);
+  [[nodiscard]] Error record_failure(const grpc::Status& status);
   /// Probes all endpoints, waits for them, and returns the replies.
   [[nodiscard]] std::vector<ClusterView> survey();
   /// Returns the latest replies. Waits only for an endpoint's first probe, until that is `patience`
@@ -64,7 +64,7 @@ class Endpoints {
     std::shared_ptr<Call<etcdserverpb::MemberListResponse>> probe{};  ///< null unless in progress
     Clock::time_point probed_at{};
     std::optional<ClusterView> view{};  ///< the latest reply on the current connection
-    std::string error{};                ///< why there is no view; empty until the first failure
+    Error error{};                      ///< why there is no view; empty until the first failure
 
     [[nodiscard]] bool is_connected() const;
   };
@@ -84,7 +84,7 @@ class Endpoints {
   [[nodiscard]] Result<ClusterView> wait_for_cluster();
   void discover();
   void add(const std::vector<EtcdUrl>& urls);
-  [[nodiscard]] std::string describe(const Endpoint& endpoint, const grpc::Status& status) const;
+  [[nodiscard]] Error describe(const Endpoint& endpoint, const grpc::Status& status) const;
 
   const ClientOptions& options_;
   CallQueue& queue_;

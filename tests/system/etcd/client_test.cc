@@ -263,8 +263,8 @@ TEST_F(EtcdClientWithRoles, ReportsSizeQuotaExpiryAndAlarmsWithoutRootRole) {
   EXPECT_THAT(health->alarms, testing::IsEmpty());
 
   ASSERT_TRUE(support::eventually([&] {
-    return etcd->commit({.puts = {{"k", std::string(1 << 17, 'x')}}}).error.find("alarm disarm") !=
-           std::string::npos;
+    const auto result = etcd->commit({.puts = {{"k", std::string(1 << 17, 'x')}}});
+    return result.error.find("alarm disarm") != std::string::npos && result.error_code == ENOSPC;
   }));
   EXPECT_TRUE(reports_health(*etcd, [](const auto& full) {
     return full.alarms == std::vector<std::string>{"NOSPACE"} &&
