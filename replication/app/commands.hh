@@ -13,6 +13,14 @@ struct Context {
   const Options& options;
   Etcd& etcd;
   const Signals& signals;
+
+  /// Like the functions in exit_status.hh, for a text or an Error that may suggest a command.
+  int report_error(int code, const auto& error) const {  // NOLINT(modernize-use-nodiscard)
+    return replication::report_error(code, with_config(options.config, error));
+  }
+  [[nodiscard]] int report_failure(const std::string& prefix, const Error& error) const {
+    return replication::report_failure(prefix, with_config(options.config, error));
+  }
 };
 
 int run(Context& context, const MirrorOptions& options);

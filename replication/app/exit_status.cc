@@ -2,9 +2,13 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdio>
 
+#include "daemon/config/config.hh"
+#include "replication/app/setup_command.hh"
 #include "store/base/error_text.hh"
+#include "store/base/shell_text.hh"
 
 namespace vxs::replication {
 
@@ -18,6 +22,28 @@ int report_error(int code, const Error& error) { return report_error(code, error
 int report_failure(const std::string& prefix, const Error& error) {
   return report_error(error.kind == Error::Kind::kIo ? kExitUnavailable : kExitRefused,
                       prefix + error_lines(error));
+}
+
+std::string with_config(const std::string& config, std::string advice) {
+  if (config == vxs::config::kDefaultConfigFile) return advice;
+  for (const std::string_view program : {"'vxs ", "'vxenstored-replicate "}) {
+    for (std::size_t at = 0; (at = find_command(advice, program, at)) != std::string::npos;) {
+      at += program.size();
+      const auto is_suggested = [&](const SetupCommand& command) {
+        return std::string_view(advice).substr(at).starts_with(
+            fmt::format("pool {}", command.name));
+      };
+      if (std::ranges::none_of(kSetupCommands, is_suggested))
+        advice.insert(at, fmt::format("--config {} ", shell_word(config)));
+    }
+  }
+  return advice;
+}
+
+Error with_config(const std::string& config, Error error) {
+  error.message = with_config(config, std::move(error.message));
+  error.hint = with_config(config, std::move(error.hint));
+  return error;
 }
 
 }  // namespace vxs::replication

@@ -19,4 +19,9 @@ int report_error(int code, const Error& error);
 /// Prints `prefix` and the error. Returns kExitUnavailable for kIo, and otherwise kExitRefused.
 int report_failure(const std::string& prefix, const Error& error);
 
+/// Makes the commands that `advice` suggests, in single quotes, use the configuration file
+/// `config`. The set-up commands stay as they are, because they support only the default file.
+[[nodiscard]] std::string with_config(const std::string& config, std::string advice);
+[[nodiscard]] Error with_config(const std::string& config, Error error);
+
 }  // namespace vxs::replication

@@ -44,7 +44,8 @@ int attach_disk(HostLocks& locks, const std::string& config, const LockOptions& 
           fmt::format(". If no other host {}, set VXS_LOCK_OVERRIDE=1 for xl",
                       attachment.is_restore ? "has used the disk since the save" : "uses the disk");
     }
-    return report_failure(fmt::format("cannot lock disk {}: ", options.path), error);
+    return report_failure(fmt::format("cannot lock disk {}: ", options.path),
+                          with_config(config, error));
   }
   fmt::print("disk={}\n", *disk);
   if (*state == LocalLock::State::kLocked) return kExitOk;
@@ -88,10 +89,12 @@ Result<void> check_autostart(HostLocks& locks, const LockOptions& options) {
   return {};
 }
 
-int sync_locks(HostLocks& locks, const LockOptions& options) {
+int sync_locks(HostLocks& locks, const std::string& config, const LockOptions& options) {
   const auto result = sync_until_settled(locks, options);
-  if (!result) return report_failure("cannot synchronise the locks: ", result.error());
-  for (const std::string& problem : result->problems) report_error(kExitRefused, problem);
+  if (!result)
+    return report_failure("cannot synchronise the locks: ", with_config(config, result.error()));
+  for (const std::string& problem : result->problems)
+    report_error(kExitRefused, with_config(config, problem));
   return result->problems.empty() ? kExitOk : kExitRefused;
 }
 
@@ -105,12 +108,13 @@ int run_lock_action(const Options& common, Etcd& etcd, const LockOptions& option
     case LockOptions::Action::kDetach:
       return detach_disk(locks, options);
     case LockOptions::Action::kSync:
-      return sync_locks(locks, options);
+      return sync_locks(locks, common.config, options);
     case LockOptions::Action::kReady:
       break;
   }
   const Result<void> ready = check_autostart(locks, options);
-  return ready ? kExitOk : report_failure("", with_outage_advice(ready.error()));
+  return ready ? kExitOk
+               : report_failure("", with_config(common.config, with_outage_advice(ready.error())));
 }
 
 }  // namespace

@@ -36,14 +36,15 @@ int run(Context& context, const BootstrapOptions& options) {
   std::string directory = options.journal_dir;
   if (directory.empty()) {
     const auto daemon = context.options.daemon_config();
-    if (!daemon) return report_error(kExitUsage, daemon.error());
+    if (!daemon) return context.report_error(kExitUsage, daemon.error());
     directory = daemon->journal_dir;
   }
   const auto env = make_posix_env();
   const auto seq = last_seq(*env, directory);
-  if (!seq) return report_error(kExitUnavailable, seq.error());
+  if (!seq) return context.report_error(kExitUnavailable, seq.error());
   if (*seq == 0)
-    return report_error(kExitRefused, fmt::format("no journal records found in {}", directory));
+    return context.report_error(kExitRefused,
+                                fmt::format("no journal records found in {}", directory));
   Bootstrap bootstrap(*env,
                       {.store = options.store,
                        .host = context.options.name,
@@ -55,12 +56,12 @@ int run(Context& context, const BootstrapOptions& options) {
                       *seq, options.replace_term);
   BootstrapHost host(bootstrap, context.signals);
   const auto result = run(bootstrap, context.etcd, host);
-  if (!result) return report_error(kExitRefused, result.error());
+  if (!result) return context.report_error(kExitRefused, result.error());
   if (host.was_interrupted() && bootstrap.key().term == 0) {
-    return report_error(kExitUnavailable, "interrupted; etcd was not modified");
+    return context.report_error(kExitUnavailable, "interrupted; etcd was not modified");
   }
   if (host.was_interrupted()) {
-    return report_error(
+    return context.report_error(
         kExitUnavailable,
         fmt::format("interrupted; store '{0}' is incomplete and will not be served. Run "
                     "'vxs pool bootstrap {0} --replace {1}' to retry",

@@ -181,20 +181,21 @@ Result<void> recover_store(Context& context, const RecoverOptions& options) {
   return {};
 }
 
-int to_exit_status(const Result<void>& result) {
+int to_exit_status(const Context& context, const Result<void>& result) {
   if (result) return kExitOk;
-  return report_error(result.error().kind == Error::Kind::kIo ? kExitUnavailable : kExitRefused,
-                      result.error().text());
+  return context.report_error(
+      result.error().kind == Error::Kind::kIo ? kExitUnavailable : kExitRefused,
+      result.error().text());
 }
 
 }  // namespace
 
 int run(Context& context, const TransferOptions& options) {
-  return to_exit_status(transfer_leadership(context, options));
+  return to_exit_status(context, transfer_leadership(context, options));
 }
 
 int run(Context& context, const RecoverOptions& options) {
-  return to_exit_status(recover_store(context, options));
+  return to_exit_status(context, recover_store(context, options));
 }
 
 }  // namespace vxs::replication

@@ -135,7 +135,7 @@ Result<void> record_release(const Options& options, const std::string& host, con
 
 int run(Context& context, const LocksOptions& options) {
   const auto locks = read_pool_locks(context.etcd);
-  if (!locks) return report_failure("cannot list the locks: ", locks.error());
+  if (!locks) return context.report_failure("cannot list the locks: ", locks.error());
   std::vector<std::string> problems;
   if (locks->blocked)
     problems.push_back("the list may be incomplete: " + locks->blocked.value_or(""));
@@ -153,14 +153,14 @@ int run(Context& context, const LocksOptions& options) {
     for (const Holder& holder : *holders) print_holder(disk, holder, options.json);
     if (has_two_writers(*holders)) problems.push_back("disk " + disk + " has several writers");
   }
-  for (const std::string& problem : problems) report_error(kExitRefused, problem);
+  for (const std::string& problem : problems) context.report_error(kExitRefused, problem);
   return problems.empty() ? kExitOk : kExitRefused;
 }
 
 int run(Context& context, const ReleaseOptions& options) {
   const std::string prefix = fmt::format("cannot release the locks of {}: ", options.host);
   const auto machine = context.options.machine();
-  if (!machine) return report_failure(prefix, machine.error());
+  if (!machine) return context.report_failure(prefix, machine.error());
   ReleaseRequest request{.host = options.host, .disk = options.disk};
   std::vector<std::string> subjects;
   request.on_released = [&subjects](const std::string& disk, const Holder& holder) {
@@ -188,7 +188,7 @@ int run(Context& context, const ReleaseOptions& options) {
     fmt::print(stderr, "warning: cannot record the release in this host's history: {}\n",
                error_lines(recorded.error()));
   }
-  if (!was_awaited) return report_failure(prefix, with_outage_advice(was_awaited.error()));
+  if (!was_awaited) return context.report_failure(prefix, with_outage_advice(was_awaited.error()));
   if (*was_awaited) fmt::print("New locks no longer wait for {}\n", options.host);
   return kExitOk;
 }

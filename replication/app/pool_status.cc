@@ -99,10 +99,14 @@ void print_status_json(const PoolSnapshot& snapshot, const client::PoolStatus& s
 
 int run(Context& context, const StatusOptions& options) {
   PoolSnapshot snapshot;
-  const client::PoolStatus status = check_until_settled(context, snapshot);
+  client::PoolStatus status = check_until_settled(context, snapshot);
+  for (client::PoolProblem& problem : status.problems) {
+    problem.message = with_config(context.options.config, problem.message);
+    problem.advice = with_config(context.options.config, problem.advice);
+  }
   (options.json ? print_status_json : print_status)(snapshot, status);
   std::fflush(stdout);
-  if (!snapshot.contents) return report_error(kExitUnavailable, snapshot.contents.error());
+  if (!snapshot.contents) return context.report_error(kExitUnavailable, snapshot.contents.error());
   const auto is_info = [](const auto& problem) {
     return problem.kind.severity == client::Severity::kInfo;
   };

@@ -166,14 +166,14 @@ int print_vms(const Hosts& hosts, const VmsOptions& options) {
 
 int run(Context& context, const VmsOptions& options) {
   const auto hosts = read_hosts(context.etcd, options.last_boot);
-  if (!hosts) return report_error(kExitUnavailable, hosts.error());
+  if (!hosts) return context.report_error(kExitUnavailable, hosts.error());
   if (options.host.empty()) return print_vms(*hosts, options);
   const auto host = std::ranges::find(*hosts, options.host, &PoolStore::name);
   if (host == hosts->end()) {
-    return report_error(kExitRefused,
-                        not_found(fmt::format("host '{}' not found in etcd", options.host),
-                                  "run 'vxs pool' to list the hosts")
-                            .value());
+    return context.report_error(kExitRefused,
+                                not_found(fmt::format("host '{}' not found in etcd", options.host),
+                                          "run 'vxs pool' to list the hosts")
+                                    .value());
   }
   const int status = print_vms(*hosts, options);
   if (host->is_awaited) {
@@ -198,7 +198,7 @@ int run(Context& context, const WatchOptions& /*options*/) {
   bool was_available = true;
   do {
     auto latest = read_hosts(context.etcd, false);
-    if (!latest && was_available) report_error(kExitUnavailable, latest.error());
+    if (!latest && was_available) context.report_error(kExitUnavailable, latest.error());
     was_available = latest.has_value();
     if (latest) {
       hosts = *std::move(latest);
