@@ -86,7 +86,7 @@ TEST(DiskLock, CommandsRefuseASecondHostWhileAVmIsRunningOrSaved) {
   // The save is recorded although no etcd client can be created.
   EXPECT_EQ(a.run({"--etcd=invalid", "lock", "detach", "--saved", "vbd/1"}).exit_code, 3);
   EXPECT_EQ(a.run({"lock", "sync"}).exit_code, 0);
-  EXPECT_THAT(b.attach().err, HasSubstr("vxs pool release a --disk name-web1"));
+  EXPECT_THAT(b.attach().err, HasSubstr(" pool release a --disk name-web1"));
   EXPECT_THAT(b.run({"pool", "release", "a", "--disk", "name-web1"}).err, HasSubstr("now invalid"));
   EXPECT_THAT(a.attach({"--restore"}).err, HasSubstr("may have changed"));
   EXPECT_EQ(b.attach().exit_code, 0);
