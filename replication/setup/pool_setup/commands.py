@@ -83,10 +83,10 @@ def add_service_steps(plan, etcd, machine):
     def start():
         local.restart_running_services()
         run("systemctl", "enable", "--now", "vxenstored-replicate")
-        membership.wait_for_heartbeat(etcd, machine)
+        if not machine.is_witness:  # which only keeps copies
+            membership.wait_for_heartbeat(etcd, machine)
     plan.add(f"write {local.CONFIG}", configure)
-    if not machine.is_witness:
-        plan.add("start vxenstored-replicate.service", start)
+    plan.add("start vxenstored-replicate.service", start)
 
 
 def rejoin_advice(machines, this):
@@ -131,6 +131,8 @@ def create(options):
     plan.add(f"start vxenstored-etcd.service at {machine.url()}", start_etcd)
     plan.add("enable authentication in etcd", membership.enable_authentication, etcd)
     plan.add(f"register {machine.name} as {machine.role}", membership.register, etcd, machine)
+    plan.add("keep copies of the histories on the machines that run etcd",
+             etcd.replicate, "pool", "copies", "--enable")
     add_service_steps(plan, etcd, machine)
     return plan
 
@@ -315,6 +317,9 @@ def remove(options):
         plan.add("restart the pool's services on this machine", local.restart_running_services)
         if others := [name for name, other in machines.items() if not other.runs_etcd]:
             plan.conclusion += f"\nUntil then, add and join {', '.join(others)} again."
+    if not machine.is_witness:
+        plan.conclusion += ("\nAny copies of its history remain until they expire or you delete "
+                            "them; see vxs-pool(1).")
     if machine.runs_etcd:
         plan.conclusion += (f"\nIf {machine.name} has ever joined, its disk has the CA's key, which "
                             "gives full control of the pool. Unless you erase "

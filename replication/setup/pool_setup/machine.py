@@ -1,4 +1,4 @@
-"""The description of a machine in a pool: a Xen host, or a witness that only runs etcd."""
+"""The description of a machine in a pool: a Xen host, or a witness that runs no VMs."""
 
 import dataclasses
 import ipaddress

@@ -55,7 +55,7 @@ def _parser():
     role = parser.add_mutually_exclusive_group()
     role.add_argument("--etcd", action=argparse.BooleanOptionalAction,
                       help="Run etcd on the host (default: on the first three machines)")
-    role.add_argument("--witness", action="store_true", help="Run only etcd, and no VMs")
+    role.add_argument("--witness", action="store_true", help="Run etcd, but no VMs")
 
     parser = _add_command(parsers, commands.join, "join the pool", "Join this machine to a pool")
     parser.add_argument("file", **file, help="The file that 'vxs pool add' wrote")

@@ -6,9 +6,11 @@ ctest runs the classes Guide and NewCa. `tests/long pool-setup` runs all classes
 
 import itertools
 import os
+import pathlib
 import re
 import shutil
 import unittest
+import uuid
 
 from machines import SOURCE, Machine, create_network, isolate
 
@@ -32,6 +34,10 @@ def lock(number):
     disk = f"/etc/vxenstored/disks/disk{number}"
     return (f"touch {disk}; vxenstored-replicate lock attach {disk} --device vbd/{number}/51712 "
             f"--domid {number} --vm vm{number} --uuid 8d3f2a10-0000-4000-8000-{number:012}")
+
+
+def copy_of(host):
+    return f"-R /var/lib/vxenstored-copies/{host.name}.git"
 
 
 class PoolTest(unittest.TestCase):
@@ -74,6 +80,12 @@ class PoolTest(unittest.TestCase):
 
     def expect_healthy(self, host):
         host.wait_for("vxs pool status; echo healthy", "^healthy$")
+
+    def expect_copy(self, holder, host):
+        """Waits until a new write on `host` is in the holder's own copy."""
+        value = uuid.uuid4().hex
+        host.check(f"xenstore-write /copied {value}")
+        holder.wait_for(f"vxs {copy_of(host)} log -n 1 /copied", value)
 
     def expect_closed_link(self, source, target, observer):
         """Closes one direction of a link between two etcd members, and opens it again."""
@@ -124,6 +136,7 @@ class Guide(PoolTest):
         self.follow("Add a host")
         self.expect_voters(a, 3)
         self.expect_healthy(c)
+        self.expect_copy(c, a)
         self.check_roles(b)
         self.expect_closed_link(b, c, a)
         a.check("systemctl enable --now vxenstored-ha")
@@ -195,7 +208,8 @@ class NewCa(PoolTest):
         c.refuses(lock(1), "in use by vm1 on host-a")
         for host in (b, c):
             host.wait_for(f"{HA_SOCKET} xenstore-read /value", "^one$")
-        self.expect_intruder_is_out(b, [b, c], [2379, 2380, 2390])
+        self.expect_intruder_is_out(b, [b, c], [2379, 2380, 2390, 2391])
+        self.expect_copy(b, c)
         a.power_on()
         self.join(b, "host-a")
         self.expect_voters(a, 3)
@@ -250,7 +264,10 @@ class Failures(PoolTest):
         d.check(lock(1))
         d.check("systemctl enable --now vxenstored-ha")
         d.wait_for(f"{HA_SOCKET} xenstore-read /value", "^one$")
+        self.expect_copy(d, c)
         self.follow("Remove a host")
+        d.wait_for("vxs pool copies", "^host-c +host-d +removed")
+        self.assertIn("/copied", d.check(f"vxs {copy_of(c)} log /copied"))
         self.expect_voters(d, 2)
         self.join(d, "host-c")
         c.refuses(lock(1), "host-d")
@@ -270,6 +287,7 @@ class Failures(PoolTest):
         b.refuses(lock(3), "host-c")
         b.wait_for(f"{HA_SOCKET} xenstore-read /value", "^two$")
         a.check("test -d /var/lib/vxenstored-etcd.old1/member")
+        self.expect_copy(a, c)
 
     def test_last_survivor_continues_from_its_own_data(self):
         _, b, c = self.set_up_pool()
@@ -342,6 +360,10 @@ class Failures(PoolTest):
         self.follow("Add a witness to two hosts")
         b.check("ip rule del dport 2380 prohibit; vxs pool join host-b.join")
         witness.refuses(f"{HOST} put /vxs/lock/x y", "permission denied")
+        self.expect_copy(witness, b)
+        for source, target, observer in itertools.permutations([a, b, witness]):
+            self.expect_closed_link(source, target, observer)
+        self.assertNotIn("EOF", witness.check("grep 'rejected connection' /run/vxenstored-etcd.log || true"))
         # The first host must not create an empty cluster when it loses its data.
         a.check("systemctl stop vxenstored-etcd; rm -r /var/lib/vxenstored-etcd")
         a.check("systemctl start vxenstored-etcd")
@@ -417,6 +439,38 @@ class Variants(PoolTest):
                            for name in self.machines))
         e.refuses("vxs pool create 10.0.0.5", "already sets 'etcd'")
 
+    @unittest.skipUnless("VXS_OLD_BUILD_DIR" in os.environ, "needs a build of 0.3.0")
+    def test_pool_of_the_previous_release_gets_copies_and_a_new_ca(self):
+        old = pathlib.Path(os.environ["VXS_OLD_BUILD_DIR"]).absolute()
+        a, b, witness = machines = list(map(self.boot, ["host-a", "host-b", "witness"]))
+        for machine in machines:
+            machine.check(f"export NEW_PATH=$PATH PATH={old}/tools:{old}/replication:$PATH")
+        self.follow("Create the pool")
+        self.join(a, "host-b")
+        self.follow("Add a witness to two hosts")
+        a.check("vxs pool backup pool.backup")
+        b.check(f"{lock(2)}; grep -q ca.key host-b.join")
+        for machine in machines:
+            machine.check("PATH=$NEW_PATH")
+        self.follow("Upgrade the pool")
+        a.refuses("vxs pool copies", "copies --enable")
+        self.follow("Enable the copies after an upgrade from 0.3.0")
+        self.expect_copy(witness, b)
+        a.wait_for("vxs pool", "Cannot check .* peer ports are reachable from etcd member witness")
+        self.assertNotIn("PRIVATE KEY", b.check("vxs pool join host-b.join; cat host-b.join"))
+
+        self.intrude(a)
+        a.check("vxs pool replace-ca")
+        self.join(a, "host-b")
+        self.join(a, "witness")
+        self.expect_intruder_is_out(a, machines, [2379, 2380, 2391])
+        a.refuses(lock(2), "in use by vm2 on host-b")
+        self.expect_closed_link(witness, b, a)
+        for machine in machines:
+            machine.check("systemctl disable --now vxenstored-etcd")
+        a.check("vxs pool restore pool.backup")
+        self.expect_intruder_is_out(a, [a])
+
     def test_ipv6_pool_grows_and_shrinks(self):
         a, b = map(self.boot, ["host-a", "host-b"])
         a.check("ip address add fd00::1/64 dev eth0 nodad; vxs pool create fd00::1")
@@ -455,6 +509,7 @@ class Interruptions(PoolTest):
         a.check("scp host-b.join host-b:")
         self.complete(b, "join host-b.join", lambda: a.check(f"{ROOT} put quorum yes"))
         self.expect_voters(a, 2)
+        self.expect_copy(b, a)
         self.complete(a, "renew", lambda: a.check(f"{HOST} get /vxs/"))
         self.complete(a, "backup pool.backup")
 

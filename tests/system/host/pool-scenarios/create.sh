@@ -12,7 +12,9 @@ offer host-b.join witness.join
 #: on host-b
 download host-a host-b.join
 run vxs pool join host-b.join
+check "the used join file has no key" sh -c '! grep -q PRIVATE host-b.join'
 
 #: on witness
 download host-a witness.join
 run vxs pool join witness.join
+check "the witness runs the service that keeps copies" systemctl is-active vxenstored-replicate
