@@ -40,6 +40,7 @@ vxs_library(vxs_runtime
 
 vxs_library(vxs_client
   SOURCES
+    client/copies.cc
     client/forwarding.cc
     client/lists.cc
     client/pool_status.cc

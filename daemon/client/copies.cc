@@ -1,0 +1,98 @@
+#include "daemon/client/copies.hh"
+
+#include <fmt/format.h>
+
+#include <filesystem>
+#include <set>
+
+#include "daemon/config/runtime_directory.hh"
+#include "store/base/packet.hh"
+#include "store/base/text.hh"
+#include "store/base/unix_socket.hh"
+
+namespace vxs::client {
+namespace {
+
+/// The service reports progress every second.
+constexpr int kCopyServiceTimeoutMs = 15'000;
+
+Result<std::string> call_copy_service(const CopyPaths& paths, CopyPacket request,
+                                      const std::string& argument,
+                                      const std::function<void(std::string_view)>& progress) {
+  const char* const hint = "see 'systemctl status vxenstored-replicate'";
+  const auto socket = connect_unix(paths.service_socket(), SOCK_SEQPACKET);
+  if (!socket) {
+    return with_hint(os_error("cannot connect to vxenstored-replicate", socket.error()),
+                     socket.error() == EACCES ? "run this command as root" : hint);
+  }
+  (void)send_packet(socket->get(), static_cast<char>(request) + argument);
+  std::string buffer(std::size_t{64} << 10, '\0');
+  for (pollfd input{socket->get(), POLLIN, 0}; ::poll(&input, 1, kCopyServiceTimeoutMs) != 0;) {
+    Descriptor unused;
+    const auto size = receive_packet(socket->get(), buffer, unused);
+    if (!size && size.error() == EAGAIN) continue;
+    if (size.value_or(0) == 0) break;
+    std::string_view text(buffer.data() + 1, *size - 1);
+    const auto kind = static_cast<CopyPacket>(buffer.front());
+    if (kind == CopyPacket::kDone) return std::string(text);
+    if (kind == CopyPacket::kFailed) {
+      std::string cause(consume_until(text, '\n'));
+      return rejected(std::move(cause), std::string(text));
+    }
+    if (progress) progress(text);
+  }
+  return rejected("vxenstored-replicate did not reply", hint);
+}
+
+}  // namespace
+
+std::string CopyPaths::in_memory() const {
+  return config::runtime_directory(std::filesystem::path(daemon_socket).parent_path()) + "/copies";
+}
+
+std::string CopyPaths::service_socket() const { return in_memory() + ".socket"; }
+
+std::string CopyPaths::copy(const std::string& host, bool is_in_memory) const {
+  return fmt::format("{}/{}.git", is_in_memory ? in_memory() : on_disk, host);
+}
+
+std::string CopyPaths::find(const std::string& host) const {
+  if (host.find('/') != std::string::npos) return {};
+  for (const bool is_in_memory : {true, false}) {
+    std::error_code ignored;
+    if (std::filesystem::exists(copy(host, is_in_memory) + "/refs/heads/main", ignored))
+      return copy(host, is_in_memory);
+  }
+  return {};
+}
+
+std::vector<std::string> CopyPaths::hosts() const {
+  std::set<std::string> names;
+  for (const std::string& directory : {in_memory(), on_disk}) {
+    std::error_code error;
+    for (std::filesystem::directory_iterator entry(directory, error), end; !error && entry != end;
+         entry.increment(error)) {
+      if (entry->path().extension() == ".git") names.insert(entry->path().stem());
+    }
+  }
+  return {names.begin(), names.end()};
+}
+
+Result<HostCopy> request_copy(const CopyPaths& paths, const std::string& host,
+                              const std::function<void(std::string_view)>& progress) {
+  const auto reply = call_copy_service(paths, CopyPacket::kFetch, host, progress);
+  HostCopy copy{.directory = paths.find(host), .warning = reply ? "" : reply.error().message};
+  if (!copy.directory.empty()) return copy;
+  return not_found(fmt::format("cannot read the history of {}: {}", host,
+                               reply ? "there is no copy in " + paths.on_disk : copy.warning),
+                   reply ? "see 'vxs pool copies'" : reply.error().hint);
+}
+
+std::vector<std::string> hosts_with_history(const CopyPaths& paths) {
+  const auto reply = call_copy_service(paths, CopyPacket::kHosts, "", {});
+  if (!reply) return paths.hosts();
+  const auto names = split_lines(*reply);
+  return {names.begin(), names.end()};
+}
+
+}  // namespace vxs::client
