@@ -7,6 +7,7 @@
 
 #include <array>
 #include <cerrno>
+#include <condition_variable>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -36,6 +37,9 @@ constexpr unsigned kCertificateReloadSeconds = 2;
 /// Each tunnel needs two threads. A proxy's previous tunnels may still be closing when it
 /// reconnects.
 constexpr std::size_t kMaxTunnelsPerMember = 2 * kMaxProxyClients;
+/// Each of these may run a process.
+constexpr std::size_t kMaxHistoryTunnelsPerMember = 8;
+constexpr int kCancellationCheckMs = 500;
 /// A single probe fails in every failover.
 constexpr int kMaxFailedProbes = 2;
 /// Time for the last replies to reach the other members.
@@ -47,10 +51,10 @@ constexpr std::array<std::pair<const char*, int>, 3> kKeepaliveArguments{
      {GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0}}};
 
 /// Waits for the socket if `result` is a temporary error. Returns false for any other result.
-bool should_retry(ssize_t result, const Descriptor& socket, short events) {
+bool should_retry(ssize_t result, const Descriptor& socket, short events, int timeout_ms = -1) {
   if (result >= 0 || (errno != EAGAIN && errno != EINTR)) return false;
   pollfd request{.fd = socket.get(), .events = events, .revents = 0};
-  (void)::poll(&request, 1, -1);
+  (void)::poll(&request, 1, timeout_ms);
   return true;
 }
 
@@ -64,25 +68,28 @@ void send_all(const Descriptor& socket, std::string_view bytes) {
   }
 }
 
-/// Copies until the stream ends, then shuts the socket down, which ends copy_to_stream(). Returns
-/// true if it ended with an empty chunk, in which case the call is still in progress.
+/// Copies until the stream ends, then shuts the socket down; SHUT_RDWR ends copy_to_stream().
+/// Returns true if it ended with an empty chunk, in which case the call is still in progress.
 template <typename Stream>
-bool copy_to_socket(Stream& stream, const Descriptor& socket) {
+bool copy_to_socket(Stream& stream, const Descriptor& socket, int how = SHUT_RDWR) {
   Chunk chunk;
   bool is_open = stream.Read(&chunk);
   for (; is_open && !chunk.data().empty(); is_open = stream.Read(&chunk)) {
     send_all(socket, chunk.data());
   }
-  (void)::shutdown(socket.get(), SHUT_RDWR);
+  (void)::shutdown(socket.get(), how);
   return is_open;
 }
 
+/// With `call`, it also returns if that is cancelled while the socket's peer hangs.
 template <typename Stream>
-void copy_to_stream(const Descriptor& socket, Stream& stream) {
+void copy_to_stream(const Descriptor& socket, Stream& stream,
+                    const grpc::ServerContext* call = nullptr) {
   std::array<char, std::size_t{16} << 10> bytes;
-  for (Chunk chunk;;) {
-    const ssize_t count = ::recv(socket.get(), bytes.data(), bytes.size(), 0);
-    if (should_retry(count, socket, POLLIN)) continue;
+  for (Chunk chunk; call == nullptr || !call->IsCancelled();) {
+    const ssize_t count =
+        ::recv(socket.get(), bytes.data(), bytes.size(), call == nullptr ? 0 : MSG_DONTWAIT);
+    if (should_retry(count, socket, POLLIN, call == nullptr ? -1 : kCancellationCheckMs)) continue;
     if (count <= 0) return;
     chunk.set_data(bytes.data(), static_cast<std::size_t>(count));
     if (!stream.Write(chunk)) return;
@@ -115,13 +122,15 @@ class RejectionLog {
   logging::RateLimiter limiter_;
 };
 
-/// Copies between a socket and a stream to the leader, until either ends or this is destroyed.
+/// Copies between a socket and a stream, until either ends or this is destroyed. The stream leads
+/// to `history`, or to the daemon if that is empty.
 class OutgoingTunnel {
  public:
-  OutgoingTunnel(const std::shared_ptr<Tunnel::Stub>& stub, Descriptor socket, RejectionLog& log)
-      : socket_(std::move(socket)) {
+  OutgoingTunnel(const std::shared_ptr<Tunnel::Stub>& stub, Descriptor socket, RejectionLog& log,
+                 std::string history = {})
+      : socket_(std::move(socket)), history_(std::move(history)) {
     // gRPC makes progress on a connection only while a call waits for it.
-    context_.set_wait_for_ready(true);
+    context_.set_wait_for_ready(history_.empty());
     thread_ = try_start_thread([this, stub, &log] { run(*stub, log); });
     if (!thread_.joinable()) socket_.reset();
   }
@@ -133,10 +142,35 @@ class OutgoingTunnel {
   OutgoingTunnel(const OutgoingTunnel&) = delete;
   OutgoingTunnel& operator=(const OutgoingTunnel&) = delete;
 
+  /// Returns the server's reply to the request for a history.
+  grpc::Status wait_until_accepted(const std::stop_token& stop) {
+    std::unique_lock lock(mutex_);
+    replied_.wait_for(lock, stop, std::chrono::milliseconds(kTunnelConnectTimeoutMs),
+                      [this] { return reply_.has_value(); });
+    return reply_.value_or(grpc::Status(grpc::StatusCode::DEADLINE_EXCEEDED, "no reply"));
+  }
+
  private:
+  bool request_history(grpc::ClientReaderWriter<Chunk, Chunk>& stream) {
+    Chunk chunk;
+    chunk.set_data(history_);
+    (void)stream.Write(chunk);
+    const bool is_accepted = stream.Read(&chunk);
+    grpc::Status status = is_accepted ? grpc::Status::OK : stream.Finish();
+    if (!is_accepted && status.ok()) status = grpc::Status::CANCELLED;
+    const std::scoped_lock lock(mutex_);
+    reply_ = std::move(status);
+    replied_.notify_all();
+    return is_accepted;
+  }
+
   void run(Tunnel::Stub& stub, RejectionLog& log) {
-    const auto stream = stub.Connect(&context_);
-    std::thread sender = try_start_thread([&] { copy_to_stream(socket_, *stream); });
+    const auto stream = history_.empty() ? stub.Connect(&context_) : stub.History(&context_);
+    if (!history_.empty() && !request_history(*stream)) return;
+    std::thread sender = try_start_thread([&] {
+      copy_to_stream(socket_, *stream);
+      if (!history_.empty()) (void)stream->Write(Chunk());
+    });
     if (sender.joinable()) {
       if (copy_to_socket(*stream, socket_)) context_.TryCancel();
       sender.join();
@@ -151,6 +185,10 @@ class OutgoingTunnel {
   }
 
   Descriptor socket_;
+  const std::string history_;
+  std::mutex mutex_;  ///< guards `reply_`
+  std::condition_variable_any replied_;
+  std::optional<grpc::Status> reply_;
   grpc::ClientContext context_;
   std::thread thread_;
 };
@@ -197,7 +235,8 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
     const ClientOptions& files = options_.credentials;
     VXS_TRY(load_tls_options(files.ca, files.cert, files.key));
     if (uses_tls() && options_.credentials.ca.empty()) {
-      return invalid("an HA store needs the CA that signed its members' certificates: set 'ca'");
+      return invalid(
+          "connections between members need the CA that signed their certificates: set 'ca'");
     }
     return start_server();
   }
@@ -228,8 +267,10 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
   void set_members(const std::vector<Member>& members) override {
     const std::scoped_lock lock(mutex_);
     members_ = members;
-    for (const auto& [caller, context] : incoming_) {
-      if (uses_tls() && find_member(members_, caller) == nullptr) context->TryCancel();
+    for (const Calls* calls : {&incoming_, &incoming_histories_}) {
+      for (const auto& [caller, context] : *calls) {
+        if (uses_tls() && find_member(members_, caller) == nullptr) context->TryCancel();
+      }
     }
   }
 
@@ -272,8 +313,42 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
             .carrier = std::make_shared<OutgoingTunnel>(leader_.stub, Descriptor(fds[1]), log_)};
   }
 
+  Result<Upstream> open_history(const Member& peer, const std::string& name,
+                                const std::stop_token& stop) override {
+    const std::pair key(peer.name, peer.address);
+    std::unique_lock lock(mutex_);
+    std::shared_ptr<Tunnel::Stub> stub = history_stubs_[key];
+    for (bool may_retry = stub != nullptr;; may_retry = false) {
+      lock.unlock();
+      if (!may_retry) stub = VXS_TRY(make_stub(peer.name, peer.address));
+      std::array<int, 2> fds{};
+      if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds.data()) != 0)
+        return os_error("cannot create a socket", errno);
+      Descriptor socket(fds[0]);
+      auto tunnel = std::make_shared<OutgoingTunnel>(stub, Descriptor(fds[1]), log_, name);
+      const grpc::Status status = tunnel->wait_until_accepted(stop);
+      if (!status.ok()) tunnel.reset();
+      lock.lock();
+      const bool is_unavailable = status.error_code() == grpc::StatusCode::UNAVAILABLE;
+      if (!is_unavailable && status.error_code() != grpc::StatusCode::DEADLINE_EXCEEDED) {
+        history_stubs_[key] = stub;
+        if (status.ok()) return Upstream{std::move(socket), std::move(tunnel)};
+        return rejected(status.error_message().empty()
+                            ? peer.name + " serves no history; it may need an upgrade"
+                            : protocol::escaped(status.error_message()));
+      }
+      // A new channel uses the current certificate, and finds a peer that has restarted.
+      history_stubs_.erase(key);
+      if (may_retry && is_unavailable) continue;
+      return with_hint(io_error(fmt::format("cannot connect to {} at {}", peer.name, peer.address)),
+                       "check its service and version, the firewalls and both certificates");
+    }
+  }
+
  private:
   using Clock = std::chrono::steady_clock;
+  using ServerStream = grpc::ServerReaderWriter<Chunk, Chunk>;
+  using Calls = std::multimap<std::string, grpc::ServerContext*>;  ///< by caller_name()
   struct RemoteLeader {
     std::string name, address;
     std::uint64_t term = 0;
@@ -383,24 +458,54 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
     return reject(*context, caller_name(*context));
   }
 
-  grpc::Status Connect(grpc::ServerContext* context,
-                       grpc::ServerReaderWriter<Chunk, Chunk>* stream) override {
+  grpc::Status Connect(grpc::ServerContext* context, ServerStream* stream) override {
+    if (options_.daemon_socket.empty()) return {grpc::StatusCode::UNIMPLEMENTED, ""};
+    return admit(context, incoming_, kMaxTunnelsPerMember,
+                 [&](const std::string& caller) { return serve_tunnel(context, stream, caller); });
+  }
+
+  grpc::Status History(grpc::ServerContext* context, ServerStream* stream) override {
+    if (!options_.serve_history) return {grpc::StatusCode::UNIMPLEMENTED, ""};
+    return admit(context, incoming_histories_, kMaxHistoryTunnelsPerMember,
+                 [&](const std::string& /*caller*/) { return serve_history(*context, *stream); });
+  }
+
+  /// Calls `serve` if the caller is a member with fewer than `limit` entries in `calls`.
+  grpc::Status admit(grpc::ServerContext* context, Calls& calls, std::size_t limit,
+                     const std::function<grpc::Status(const std::string& caller)>& serve) {
     const std::string caller = uses_tls() ? caller_name(*context) : std::string();
     std::unique_lock lock(mutex_);
     if (uses_tls() && find_member(members_, caller) == nullptr) return reject(*context, caller);
     // Without TLS, all members share one count.
-    if (incoming_.count(caller) >= kMaxTunnelsPerMember * (uses_tls() ? 1 : members_.size()))
+    if (calls.count(caller) >= limit * (uses_tls() ? 1 : members_.size()))
       return {grpc::StatusCode::RESOURCE_EXHAUSTED, "too many connections"};
-    const auto entry = incoming_.emplace(caller, context);
+    const auto entry = calls.emplace(caller, context);
     lock.unlock();
-    grpc::Status status = serve_tunnel(context, stream, caller);
+    grpc::Status status = serve(caller);
     lock.lock();
-    incoming_.erase(entry);
+    calls.erase(entry);
     return status;
   }
 
-  grpc::Status serve_tunnel(const grpc::ServerContext* context,
-                            grpc::ServerReaderWriter<Chunk, Chunk>* stream,
+  grpc::Status serve_history(const grpc::ServerContext& context, ServerStream& stream) const {
+    Chunk name;
+    if (!stream.Read(&name)) return grpc::Status::CANCELLED;
+    const Result<Upstream> history = options_.serve_history(name.data());
+    if (!history) return {grpc::StatusCode::FAILED_PRECONDITION, history.error().text()};
+    std::thread receiver = try_start_thread([&] {
+      // A second empty chunk is not expected, so this waits for the end of the call.
+      if (copy_to_socket(stream, history->socket, SHUT_WR)) copy_to_socket(stream, history->socket);
+      (void)::shutdown(history->socket.get(), SHUT_RDWR);
+    });
+    if (!receiver.joinable()) return {grpc::StatusCode::RESOURCE_EXHAUSTED, "no thread"};
+    if (stream.Write(Chunk())) copy_to_stream(history->socket, stream, &context);
+    (void)::shutdown(history->socket.get(), SHUT_RDWR);
+    (void)stream.Write(Chunk());
+    receiver.join();
+    return grpc::Status::OK;
+  }
+
+  grpc::Status serve_tunnel(const grpc::ServerContext* context, ServerStream* stream,
                             const std::string& caller) {
     Chunk first;
     if (!stream->Read(&first)) return grpc::Status::CANCELLED;
@@ -427,9 +532,11 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
 
   const TunnelOptions options_;
   RejectionLog log_;
-  std::mutex mutex_;  ///< guards `members_`, `incoming_`, and the name and the stub in `leader_`
+  std::mutex mutex_;  ///< guards `members_`, the calls, the stubs and the name in `leader_`
   std::vector<Member> members_;
-  std::multimap<std::string, grpc::ServerContext*> incoming_;  ///< by caller_name()
+  Calls incoming_, incoming_histories_;
+  /// By the peer's name and address.
+  std::map<std::pair<std::string, std::string>, std::shared_ptr<Tunnel::Stub>> history_stubs_;
   RemoteLeader leader_;
   std::optional<LeaderProbe> probe_;
   std::string listen_address_;

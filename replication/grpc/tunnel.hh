@@ -1,11 +1,14 @@
-// Carries connections between the members of an HA store, each as one gRPC stream. Both sides
+// Carries connections between the machines of a pool, each as one gRPC stream. Both sides
 // authenticate with their etcd client certificates: the caller's common name must be a member's
-// name, and the leader's certificate must be valid for its name.
+// name, and the server's certificate must be valid for its name. A connection ends at the daemon
+// of an HA store, or at a history.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -21,12 +24,15 @@ struct TunnelOptions {
   /// Without a certificate, the tunnels are neither encrypted nor authenticated. As with etcd, that
   /// requires loopback addresses or `insecure`.
   ClientOptions credentials;
-  std::string daemon_socket;                   ///< where incoming tunnels end
+  std::string daemon_socket{};  ///< where the members' connect() ends; empty to refuse it
   std::chrono::milliseconds probe_interval{};  ///< also the timeout of a probe
+  /// Returns the other end for a member's open_history(), or the reason for a refusal. It is called
+  /// on many threads, and `name` is untrusted. The result is destroyed when the tunnel closes.
+  std::function<Result<Upstream>(const std::string& name)> serve_history{};
 };
 
-/// connect() may be called on any thread, and the other functions on one. The destructor closes the
-/// incoming tunnels.
+/// connect() and open_history() may be called on any thread, and the other functions on one. The
+/// destructor closes the incoming tunnels.
 class Tunnels {
  public:
   virtual ~Tunnels() = default;
@@ -45,6 +51,11 @@ class Tunnels {
   /// Connects to the daemon of `member`, which must be this host or the leader, without blocking.
   /// The result must not outlive this object.
   [[nodiscard]] virtual Upstream connect(const std::string& member) = 0;
+  /// Connects to TunnelOptions::serve_history of `peer`, and waits up to five seconds for it to
+  /// accept. The socket is blocking, and supports shutdown(SHUT_WR). The result must not outlive
+  /// this object. Errors: kRejected with the peer's reason, kIo if it is unreachable.
+  [[nodiscard]] virtual Result<Upstream> open_history(const Member& peer, const std::string& name,
+                                                      const std::stop_token& stop) = 0;
 };
 
 /// Fails if the credentials are invalid (Error::Kind::kInvalid) or unreadable.
