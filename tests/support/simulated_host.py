@@ -180,11 +180,14 @@ class SimulatedHost(contextlib.AbstractContextManager):
         self.wait_for(lambda status: status["history_state"] == "ok" and status.get("history_pid")
                       and status["history_seq"] >= status["seq"], "the history has caught up")
 
+    def config_text(self):
+        lines = (f"{key.replace('_', '-')} = {json.dumps(value)}\n" for key, value in self.settings.items())
+        return "[history]\n" + "".join(lines)
+
     def configure(self, **settings):
         """Changes settings that need a new history process, such as max_age="30d" or enabled=False."""
         previous, self.settings = self.settings, self.settings | settings
-        lines = (f"{key.replace('_', '-')} = {json.dumps(value)}\n" for key, value in self.settings.items())
-        (self.dir / "config").write_text("[history]\n" + "".join(lines))
+        (self.dir / "config").write_text(self.config_text())
         if self.supervisor and previous != self.settings:
             old_pid = self.status().get("history_pid")
             self.supervisor.send_signal(signal.SIGHUP)

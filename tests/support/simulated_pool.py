@@ -1,0 +1,201 @@
+"""A pool of simulated hosts on loopback addresses, with real etcd, certificates and roles.
+
+List `simulated_host` and `vxenstored-replicate` under RUNS. No privileges are needed. To test the
+set-up commands or the network, use tests/system/etcd/machines.py instead.
+
+    with SimulatedPool() as pool:
+        a, b = pool.add("host-a"), pool.add("host-b", runs_etcd=False)
+        pool.administer("copies", "--enable")
+"""
+
+import contextlib
+import json
+import os
+import random
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from aged_store import copy_aged_store
+from simulated_host import BUILD, ENVIRONMENT, SimulatedHost, run, wait_until
+from wire_client import TIMEOUT, WireClient
+
+
+def skip_without_etcd():
+    for program, package in {"etcd": "etcd-server", "etcdctl": "etcd-client", "openssl": "openssl"}.items():
+        if not shutil.which(program):
+            print(f"SKIP: missing package: {package}")
+            sys.exit(77)
+
+
+class PoolHost(SimulatedHost):
+    """`replication` and `ha_store` are the tables of the configuration. start() applies changes to them
+    and to `build`. The clock runs at its normal rate, unless the test calls advance()."""
+
+    def __init__(self, pool, name, address, build, **settings):
+        self.name, self.address, self.services = name, address, {}
+        self.replication, self.ha_store = {}, {}
+        super().__init__(build, **settings)
+        self.copies, self.ha_state, self.ha_run = self.state / "copies", self.dir / "ha", self.dir / "ha-run"
+        self.replication = {"name": name, "etcd": [pool.url], **pool.credentials(name)}
+        self.ha_store = {"run-dir": self.ha_run, "state-dir": self.ha_state, "ttl": "3s"}
+        self.state.mkdir()
+        self.configure()
+
+    def __exit__(self, *exception):
+        self.cut_power()
+        super().__exit__(*exception)
+
+    def config_text(self):
+        tables = {"replication": dict(self.replication), "ha-store": self.ha_store}
+        if self.replication and "copies" in run(self.replicator, "help", "pool").stdout:  # not 0.3.0
+            tables["replication"].setdefault("copies-dir", self.copies)
+        return f'state-dir = "{self.state}"\n' + super().config_text() + "".join(
+            f"[{name}]\n" + "".join(f"{key} = {json.dumps(value, default=str)}\n" for key, value in table.items())
+            for name, table in tables.items())
+
+    @property
+    def replicator(self):
+        return self.build / "replication/vxenstored-replicate"
+
+    def wait_for(self, condition, description):
+        wait_until(lambda: condition(self.status()), description)
+
+    def _command(self, *arguments):
+        """Returns the replicator's command line and environment. Its clock and disk are the real ones."""
+        self.environment["PATH"] = f"{self.build}/daemon:{self.build}/replication:{ENVIRONMENT['PATH']}"
+        return ([self.replicator, "--config", self.dir / "config", "--lock-dir", self.dir / "locks", *arguments],
+                ENVIRONMENT | {name: self.environment[name] for name in ("PATH", "XENSTORED_RUNDIR")})
+
+    def replicate(self, *arguments, check=True):
+        command, environment = self._command(*arguments)
+        return run(*command, check=check, env=environment)
+
+    def start(self, service="mirror", **variables):
+        """Starts or restarts `mirror` or `serve`, with additional environment variables."""
+        self.stop(service)
+        self.configure()
+        command, environment = self._command(service)
+        with open(self.dir / "log", "a") as log:
+            self.services[service] = subprocess.Popen(command, env=environment | variables, stdin=subprocess.DEVNULL,
+                                                      stdout=log, stderr=log, start_new_session=True)
+
+    def stop(self, service="mirror", how=signal.SIGTERM):
+        if process := self.services.pop(service, None):
+            if how != signal.SIGKILL:
+                process.send_signal(how)
+                process.wait(TIMEOUT)
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+            process.wait(TIMEOUT)
+
+    def cut_power(self):
+        for service in list(self.services):
+            self.stop(service, signal.SIGKILL)
+        if self.supervisor:
+            super().cut_power()
+        if (self.ha_run / "journal").is_symlink():
+            shutil.rmtree((self.ha_run / "journal").readlink().parent, ignore_errors=True)
+        shutil.rmtree(self.ha_run, ignore_errors=True)
+
+    def ha_client(self):
+        client = WireClient()
+        wait_until(lambda: client.connect_ex(str(self.ha_run / "socket")) == 0, "the HA store listens")
+        return client
+
+
+class SimulatedPool(contextlib.ExitStack):
+    """etcd has one member, which is independent of the hosts. A failure prints the hosts' logs."""
+
+    def __init__(self):
+        super().__init__()
+        self.hosts, self.etcd = {}, None
+        self.network = f"127.{random.SystemRandom().randrange(1, 255)}.{random.SystemRandom().randrange(255)}"
+        self.url = f"https://{self.network}.254:12379"
+        self.dir = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="vxs-pool-")))
+        self._certificate("ca")
+        self.callback(self.stop_etcd)
+        self.start_etcd()
+        self.etcdctl("user", "add", "root", "--no-password")
+        self.etcdctl("user", "grant-role", "root", "root")
+        self.etcdctl("auth", "enable")
+
+    def __exit__(self, kind, *exception):
+        for name, host in self.hosts.items() if kind else ():
+            with contextlib.suppress(OSError):
+                print(f"--- {name}\n{host.log()[-3000:]}", file=sys.stderr)
+        return super().__exit__(kind, *exception)
+
+    def _certificate(self, name, *options):
+        run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", 3650,
+            "-subj", f"/CN={name}", "-keyout", self.dir / f"{name}.key", "-out", self.dir / f"{name}.pem", *options)
+
+    def credentials(self, name):
+        """Returns the settings ca, cert and key for any name."""
+        files = {"ca": self.dir / "ca.pem", "cert": self.dir / f"{name}.pem", "key": self.dir / f"{name}.key"}
+        if not files["cert"].exists():
+            subject = f"IP:{self.network}.254" if name == "etcd" else f"DNS:{name}"
+            self._certificate(name, "-CA", files["ca"], "-CAkey", self.dir / "ca.key",
+                              "-addext", f"subjectAltName={subject}", "-addext", "basicConstraints=CA:false")
+        return files
+
+    def start_etcd(self):
+        files, peer = self.credentials("etcd"), f"http://{self.network}.254:12380"
+        with open(self.dir / "log", "a") as log:
+            self.etcd = subprocess.Popen(
+                ["etcd", "--data-dir", self.dir / "data", "--listen-client-urls", self.url, "--advertise-client-urls",
+                 self.url, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster",
+                 f"default={peer}", "--client-cert-auth", "--trusted-ca-file", files["ca"], "--cert-file",
+                 files["cert"], "--key-file", files["key"], "--enable-grpc-gateway=false", "--unsafe-no-fsync",
+                 "--quota-backend-bytes", str(256 << 20)],
+                env=ENVIRONMENT | {"ETCD_UNSUPPORTED_ARCH": "arm64"}, stdout=log, stderr=log)
+        wait_until(lambda: self.etcdctl("get", "/", check=False).returncode == 0, "etcd serves")
+
+    def stop_etcd(self):
+        if self.etcd:
+            self.etcd.terminate()
+            self.etcd.wait(TIMEOUT)
+
+    def etcdctl(self, *arguments, check=True):
+        files = self.credentials("root")
+        return run("etcdctl", "--endpoints", self.url, "--cacert", files["ca"], "--cert", files["cert"],
+                   "--key", files["key"], "--dial-timeout=30s", "--command-timeout=30s", *arguments, check=check)
+
+    def administer(self, *arguments, check=True):
+        """Runs a `vxs pool` command as etcd's root user."""
+        options = [f"--{name}={path}" for name, path in self.credentials("root").items()]
+        return run(BUILD / "replication/vxenstored-replicate", "--config=/dev/null", f"--etcd={self.url}", *options,
+                   "pool", *arguments, check=check)
+
+    def add(self, name, build=BUILD, aged=True, runs_etcd=True, witness=False, start=True, **settings):
+        """Registers a machine with the keys and the role that 0.3.0 gives it. Unless `start` is false, boots
+        it and starts `mirror`. `settings` is the table [history]."""
+        address = f"{self.network}.{len(self.hosts) + 1}"
+        host = self.hosts[name] = self.enter_context(PoolHost(self, name, address, build, **settings))
+        self.etcdctl("put", f"/vxs/pool/{'witness' if witness else 'member'}/{name}",
+                     f"address={address} etcd={'yes' if runs_etcd else 'no'}")
+        self.etcdctl("role", "add", name)
+        self.etcdctl("role", "grant-permission", name, "--prefix", "read", "/vxs/")
+        for prefix in () if witness else ("lock", "store/ha", f"host/{name}", f"store/{name}", f"vm/{name}"):
+            self.etcdctl("role", "grant-permission", name, "--prefix", "readwrite", f"/vxs/{prefix}/")
+        self.etcdctl("user", "add", name, "--no-password")
+        self.etcdctl("user", "grant-role", name, name)
+        if aged and not witness:
+            copy_aged_store(host.state)
+        if start and not witness:
+            host.boot()
+        if start:
+            host.start()
+        return host
+
+    def remove(self, name):
+        """The machine keeps running, with a valid certificate."""
+        self.etcdctl("user", "delete", name)
+        self.etcdctl("role", "delete", name)
+        for kind in ("host", "store", "vm"):
+            self.etcdctl("del", "--prefix", f"/vxs/{kind}/{name}/")
+        for kind in ("member", "witness"):
+            self.etcdctl("del", f"/vxs/pool/{kind}/{name}")
