@@ -1,11 +1,10 @@
 vxs_test(replication_test
   SOURCES
-    byte_budget_test.cc
     discovery_test.cc
     disk_identity_test.cc
     disk_lock_test.cc
     host_locks_test.cc
-    journal_mirror_test.cc
+    upload_planner_test.cc
     leader_test.cc
     members_test.cc
     pool_checks_test.cc
