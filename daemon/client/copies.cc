@@ -95,4 +95,10 @@ std::vector<std::string> hosts_with_history(const CopyPaths& paths) {
   return {names.begin(), names.end()};
 }
 
+Result<std::vector<std::string>> hosts_without_vm(const CopyPaths& paths, const std::string& vm) {
+  const std::string reply = VXS_TRY(call_copy_service(paths, CopyPacket::kSearch, vm, {}));
+  const auto names = split_lines(reply);
+  return std::vector<std::string>(names.begin(), names.end());
+}
+
 }  // namespace vxs::client

@@ -43,12 +43,18 @@ struct HostCopy {
 /// returns CopyPaths::hosts(). Does not wait for the network.
 [[nodiscard]] std::vector<std::string> hosts_with_history(const CopyPaths& paths);
 
+/// Returns the hosts whose current copy on a holder lacks the VM with this name or UUID, and so
+/// need not be fetched. Fails if no holder is reachable.
+[[nodiscard]] Result<std::vector<std::string>> hosts_without_vm(const CopyPaths& paths,
+                                                                const std::string& vm);
+
 /// The first byte of a packet on the service's SOCK_SEQPACKET socket. The rest is text.
 enum class CopyPacket : char {
   kFetch = 'f',     ///< request: a host's name
   kHosts = 'h',     ///< request: empty
+  kSearch = 's',    ///< request: a VM
   kProgress = 'p',  ///< reply: a line for the user
-  kDone = 'd',      ///< last reply: for kHosts, one name per line
+  kDone = 'd',      ///< last reply: for kHosts and kSearch, one name per line
   kFailed = 'e',    ///< last reply: the cause, a newline and a hint
 };
 
