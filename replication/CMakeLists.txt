@@ -35,7 +35,17 @@ vxs_library(vxs_replication
     vms/pool_vms.cc
     vms/vm_entry.cc
     vms/vm_list.cc
+    holder/allowance.cc
+    holder/copy_files.cc
+    holder/copy_set.cc
+    holder/host_follower.cc
+    holder/inventory.cc
+    holder/own_history.cc
+    holder/policy.cc
+    holder/query_socket.cc
+    holder/requests.cc
     health/change_tracker.cc
+    health/copy_checks.cc
     health/etcd_checks.cc
     health/host_checks.cc
     health/lock_checks.cc
@@ -65,11 +75,13 @@ vxs_protobuf_sources(vxs_replication_grpc GRPC grpc/etcd.proto grpc/tunnel.proto
 
 vxs_executable(vxenstored-replicate
   SOURCES
+    app/copy_service.cc
     app/daemon_watchdog.cc
     app/driver.cc
     app/exit_status.cc
     app/fence_command.cc
     app/pool_bootstrap.cc
+    app/pool_copies.cc
     app/pool_leadership.cc
     app/pool_status.cc
     app/pool_locks.cc

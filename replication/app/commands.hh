@@ -23,6 +23,7 @@ int run(Context& context, const WatchOptions& options);
 int run(Context& context, const BootstrapOptions& options);
 int run(Context& context, const TransferOptions& options);
 int run(Context& context, const RecoverOptions& options);
+int run(Context& context, const CopiesOptions& options);
 int run(Context& context, const LocksOptions& options);
 int run(Context& context, const ReleaseOptions& options);
 int run(Context& context, const LockOptions& options);

@@ -25,7 +25,8 @@ int run_command_line(int argc, char** argv) {
     return options.error().exit_code;
   }
   const Signals signals;  // must be created before gRPC starts its threads
-  if (is_one_of<StatusOptions, VmsOptions, LocksOptions, ReleaseOptions, LockOptions>(*options)) {
+  if (is_one_of<StatusOptions, VmsOptions, CopiesOptions, LocksOptions, ReleaseOptions,
+                LockOptions>(*options)) {
     Signals::unblock();
   }
   const auto etcd = connect(options->etcd);

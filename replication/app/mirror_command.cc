@@ -1,5 +1,7 @@
-// `vxenstored-replicate mirror`: publishes this host's heartbeat, VMs and locks.
+// `vxenstored-replicate mirror`: publishes this host's heartbeat, VMs and locks, shares its
+// history, and keeps copies of other histories. A witness does only the last.
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <cstdlib>
 #include <filesystem>
@@ -21,11 +23,15 @@ namespace {
 constexpr int kTtlIntervals = 5;
 /// Time allowed for uploading the remaining changes during a clean shutdown.
 constexpr Time kFinalUploadTimeout = std::chrono::seconds(5);
+/// A thread that waits for a hung disk must not keep the service from being restarted.
+constexpr unsigned kExitTimeoutSeconds = 60;
 
 class MirrorHost final : public Host {
  public:
-  MirrorHost(Mirror& mirror, const Signals& signals, VmPublisher* vms)
-      : mirror_(mirror), signals_(signals), vms_(vms) {}
+  MirrorHost(Mirror& mirror, const Signals& signals, VmPublisher* vms, const CopyService& copies)
+      : mirror_(mirror), signals_(signals), vms_(vms), copies_(copies) {}
+
+  [[nodiscard]] bool is_shutting_down() const { return shutdown_deadline_ != Time::max(); }
 
   void process_events(Time deadline) override {
     if (mirror_.is_active() && !std::exchange(is_mirroring_, true))
@@ -38,7 +44,7 @@ class MirrorHost final : public Host {
       mirror_.resign();
       shutdown_deadline_ = std::min(shutdown_deadline_, now() + kFinalUploadTimeout);
     }
-    if (now() >= shutdown_deadline_) mirror_.abandon();
+    if (now() >= shutdown_deadline_ || copies_.is_witness()) mirror_.abandon();
   }
 
   void stop() override {
@@ -49,36 +55,56 @@ class MirrorHost final : public Host {
   Mirror& mirror_;
   const Signals& signals_;
   VmPublisher* const vms_;
+  const CopyService& copies_;
   bool is_mirroring_ = false;
   Time shutdown_deadline_ = Time::max();
 };
 
-}  // namespace
-
-int run(Context& context, const MirrorOptions& options) {
+/// Returns true after a signal, and false if this machine turns out to be a witness.
+Result<bool> run_host(Context& context, const MirrorOptions& options, const std::string& socket,
+                      const CopyService& copies) {
   const auto env = make_posix_env();
   Mirror mirror({.store = context.options.name,
                  .host = context.options.name,
                  .id = fmt::format("{:016x}", env->random_bits()),
                  .ttl = options.interval * kTtlIntervals,
                  .interval = options.interval});
+  std::optional<VmPublisher> vms;
+  if (options.vms) vms.emplace(context.etcd, context.options.name, options);
+  const LockSync lock_sync(context.options);
+  MirrorHost host(mirror, context.signals, vms ? &*vms : nullptr, copies);
+  VXS_TRY(run(mirror, context.etcd, host, std::filesystem::path(socket).parent_path()));
+  return host.is_shutting_down();
+}
+
+Result<void> run_services(Context& context, const MirrorOptions& options,
+                          const config::Config& daemon) {
+  const CopyService copies(context.options, daemon);
+  const PoolMonitor monitor(context.options, options.vms, daemon.socket_path, copies);
+  copies.wait_for_etcd(options.interval);
+  Result<bool> is_finished = false;
+  while (is_finished && !*is_finished) {
+    if (copies.is_witness()) {
+      wait_readable({context.signals.fd()}, now() + kCopyPollInterval);
+      is_finished = context.signals.consume();
+    } else {
+      is_finished = run_host(context, options, daemon.socket_path, copies);
+    }
+  }
+  (void)::alarm(kExitTimeoutSeconds);
+  VXS_TRY(is_finished);
+  return {};
+}
+
+}  // namespace
+
+int run(Context& context, const MirrorOptions& options) {
   const auto daemon = context.options.daemon_config();
   if (!daemon) return report_error(kExitUsage, daemon.error());
-  std::optional<VmPublisher> vms;
-  if (options.vms) {
-    // Selects the socket that libxenstore uses.
-    setenv("XENSTORED_PATH", daemon->socket_path.c_str(), 1);
-    vms.emplace(context.etcd, context.options.name, options);
-  }
+  // Selects the socket that libxenstore uses.
+  setenv("XENSTORED_PATH", daemon->socket_path.c_str(), 1);
   logging::start(logging::Target::kStandardError);
-  std::optional<LockSync> lock_sync(std::in_place, context.options);
-  std::optional<PoolMonitor> monitor(std::in_place, context.options, options.vms,
-                                     daemon->socket_path);
-  MirrorHost host(mirror, context.signals, vms ? &*vms : nullptr);
-  const auto result =
-      run(mirror, context.etcd, host, std::filesystem::path(daemon->socket_path).parent_path());
-  lock_sync.reset();
-  monitor.reset();
+  const Result<void> result = run_services(context, options, *daemon);
   logging::stop();
   return result ? kExitOk : report_error(kExitRefused, result.error());
 }

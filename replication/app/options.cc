@@ -58,6 +58,7 @@ struct ParsedArgs {
   std::string lock_dir;
   ReleaseOptions release;
   VmsOptions vms;
+  CopiesOptions copies;
   BootstrapOptions bootstrap;
   TransferOptions transfer;
   RecoverOptions recover;
@@ -232,6 +233,26 @@ void add_vm_commands(CLI::App& pool, ParsedArgs& parsed) {
       ->footer("Examples:\n  vxs pool watch | jq .vm\n");
 }
 
+void add_copies(CLI::App& pool, CopiesOptions& options) {
+  CLI::App* copies =
+      cli11::add_subcommand(pool, "copies", "List and manage the copies of the hosts' histories");
+  copies->footer(
+      "Examples:\n"
+      "  vxs pool copies                  List each copy with its age and size\n"
+      "  vxs pool copies --enable         Start to keep copies in an upgraded pool\n"
+      "  vxs pool copies --delete host-a  Delete the history of a removed host\n");
+  copies->add_flag("--enable", options.enable, "Keep the copies on the machines that run etcd");
+  copies->add_option("--holders", options.holders, "Keep the copies on these machines")
+      ->type_name("NAME...")
+      ->delimiter(',')
+      ->check(check_name)
+      ->excludes("--enable");
+  copies->add_option("--delete", options.deleted_host, "Delete all copies of this host's history")
+      ->type_name("HOST")
+      ->check(check_name)
+      ->excludes("--enable", "--holders");
+}
+
 void add_bootstrap(CLI::App& pool, ParsedArgs& parsed) {
   CLI::App* bootstrap =
       cli11::add_subcommand(pool, "bootstrap", "Create an HA store in etcd from a journal");
@@ -290,6 +311,7 @@ void add_pool(CLI::App& app, ParsedArgs& parsed) {
   cli11::add_subcommand(pool, "status", "Show the hosts, the HA store and any problems")
       ->footer("Examples:\n  vxs pool status --json\n");
   add_vm_commands(pool, parsed);
+  add_copies(pool, parsed.copies);
   cli11::add_subcommand(pool, "locks", "List the disk locks")
       ->footer("Examples:\n  vxs pool locks --json\n");
   add_release(pool, parsed.release);
@@ -465,7 +487,7 @@ using Command = decltype(Options::command);
 Result<Command> select_pool_command(const CLI::App& pool, ParsedArgs& parsed) {
   const auto selected = pool.get_subcommands();
   const std::string name = selected.empty() ? "status" : selected.front()->get_name();
-  parsed.vms.json = parsed.json;
+  parsed.vms.json = parsed.copies.json = parsed.json;
   if (parsed.transfer.store.empty()) parsed.transfer.store = parsed.serve.store;
   if (parsed.recover.store.empty()) parsed.recover.store = parsed.serve.store;
   const int sources = (parsed.from_etcd ? 1 : 0) + (parsed.recover.host.empty() ? 0 : 1);
@@ -475,6 +497,7 @@ Result<Command> select_pool_command(const CLI::App& pool, ParsedArgs& parsed) {
   if (name == "status") return StatusOptions{.json = parsed.json};
   if (name == "vms") return parsed.vms;
   if (name == "watch") return WatchOptions{};
+  if (name == "copies") return parsed.copies;
   if (name == "locks") return LocksOptions{.json = parsed.json};
   if (name == "release") return parsed.release;
   if (name == "transfer") return parsed.transfer;
@@ -530,6 +553,7 @@ Result<void> complete_options(CLI::App& app, ParsedArgs& parsed) {
   VXS_TRY(apply_config_files(app, options));
   options.command = VXS_TRY(select_command(app, parsed));
   set_call_timeout(options);
+  options.ha_state_dir = parsed.serve.state_dir;
   if (!parsed.lock_dir.empty()) options.locks.run_dir = options.locks.state_dir = parsed.lock_dir;
   options.locks.is_synced =
       !parsed.lock_dir.empty() ||

@@ -65,6 +65,13 @@ struct RecoverOptions {
   std::string host;  ///< the member whose journal to keep; empty for the journal in etcd
   std::chrono::milliseconds timeout{60'000};
 };
+/// `pool copies`: lists the copies of the hosts' histories, unless one of the changes is selected.
+struct CopiesOptions {
+  bool enable = false;
+  std::vector<std::string> holders;
+  std::string deleted_host;
+  bool json = false;
+};
 /// `pool locks`: lists the disk locks.
 struct LocksOptions {
   bool json = false;
@@ -111,9 +118,10 @@ struct Options {
   std::string config = vxs::config::kDefaultConfigFile;
   vxs::config::ConfigFiles files;  ///< that file and its drop-ins
   HostLockOptions locks;
+  std::string ha_state_dir;  ///< ServeOptions::state_dir, for the other commands
   std::variant<MirrorOptions, ServeOptions, StatusOptions, VmsOptions, WatchOptions,
                BootstrapOptions, TransferOptions, RecoverOptions, LocksOptions, ReleaseOptions,
-               LockOptions, RecordsOptions>
+               LockOptions, RecordsOptions, CopiesOptions>
       command;
 
   /// Returns the configuration of this host's daemon. The socket path also applies to a stock

@@ -73,7 +73,7 @@ class PoolStatusFile {
 };
 
 void monitor_pool(const std::stop_token& stop, const Options& options, bool lists_vms,
-                  const std::string& socket) {
+                  const std::string& socket, const CopyService& copies) {
   PoolStatusFile file(client::pool_status_path(socket));
   file.write_no_result("vxenstored-replicate has only just started");
   ClientOptions client = options.etcd;
@@ -101,6 +101,7 @@ void monitor_pool(const std::stop_token& stop, const Options& options, bool list
     refresh_snapshot(**etcd, options, snapshot);
     publish_host_report(**etcd, snapshot);
     publish_peer_report(**etcd, snapshot);
+    snapshot.copies = copies.survey();
     file.write(checker.check(snapshot, now()));
   }
 }
@@ -124,7 +125,8 @@ void refresh_snapshot(Etcd& etcd, const Options& options, PoolSnapshot& snapshot
   snapshot.contents = read_pool_contents(etcd);
 }
 
-PoolMonitor::PoolMonitor(const Options& options, bool lists_vms, const std::string& socket)
-    : thread_(monitor_pool, std::cref(options), lists_vms, socket) {}
+PoolMonitor::PoolMonitor(const Options& options, bool lists_vms, const std::string& socket,
+                         const CopyService& copies)
+    : thread_(monitor_pool, std::cref(options), lists_vms, socket, std::cref(copies)) {}
 
 }  // namespace vxs::replication

@@ -4,12 +4,13 @@
 #include <string>
 #include <thread>
 
+#include "replication/app/copy_service.hh"
 #include "replication/app/options.hh"
 #include "replication/health/pool_snapshot.hh"
 
 namespace vxs::replication {
 
-/// Updates all of `snapshot` except PoolSnapshot::etcd, which is expensive and changes slowly.
+/// Updates all of `snapshot` except `etcd` and `copies`, which are expensive and change slowly.
 void refresh_snapshot(Etcd& etcd, const Options& options, PoolSnapshot& snapshot);
 
 /// Publishes this host's HostReport and writes the file of daemon/client/pool_status.hh. It has its
@@ -17,8 +18,10 @@ void refresh_snapshot(Etcd& etcd, const Options& options, PoolSnapshot& snapshot
 /// for the current calls to etcd, and removes the file.
 class PoolMonitor {
  public:
-  /// `options` must outlive this object. `socket` is that of the host's Xenstore daemon.
-  PoolMonitor(const Options& options, bool lists_vms, const std::string& socket);
+  /// `options` and `copies` must outlive this object. `socket` is that of the host's Xenstore
+  /// daemon.
+  PoolMonitor(const Options& options, bool lists_vms, const std::string& socket,
+              const CopyService& copies);
 
  private:
   std::jthread thread_;

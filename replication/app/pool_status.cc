@@ -18,13 +18,26 @@ namespace {
 
 constexpr const char* kRowFormat = "{:<20} {:<20} {:<11} {:>12} {:>5} {:>12} {:>6} {}";
 
+/// Does not wait for the hosts that are known to be down.
+void refresh_copies(Context& context, PoolSnapshot& snapshot) {
+  if (!snapshot.contents) return;
+  std::set<std::string> silent;
+  for (const Member& member : snapshot.contents->members) silent.insert(member.name);
+  for (const PoolStore& store : snapshot.contents->stores) {
+    if (store.is_reachable()) silent.erase(store.name);
+  }
+  snapshot.copies = survey_copies(context.etcd, context.options, silent);
+}
+
 /// Repeats the checks until they have enough evidence, which normally takes at most a few seconds.
 client::PoolStatus check_until_settled(Context& context, PoolSnapshot& snapshot) {
   snapshot.etcd = context.etcd.health();
   PoolChecker checker;
   for (const Time deadline = now() + std::chrono::seconds(20);;) {
     refresh_snapshot(context.etcd, context.options, snapshot);
-    client::PoolStatus status = checker.check(snapshot, now());
+    const Time read_at = now();
+    refresh_copies(context, snapshot);
+    client::PoolStatus status = checker.check(snapshot, read_at);
     if (checker.is_settled() || now() >= deadline) return status;
     std::this_thread::sleep_for(std::chrono::milliseconds(500));
   }

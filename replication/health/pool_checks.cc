@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "replication/health/copy_checks.hh"
 #include "replication/health/etcd_checks.hh"
 #include "replication/health/host_checks.hh"
 #include "replication/health/lock_checks.hh"
@@ -79,7 +80,7 @@ client::PoolStatus PoolChecker::check(const PoolSnapshot& snapshot, ChangeTracke
   client::PoolStatus status;
   if (snapshot.contents) {
     tracker_.start_snapshot(now);
-    check_contents(*snapshot.contents, status);
+    check_contents(*snapshot.contents, snapshot.copies, status);
   } else {
     tracker_ = {};  // The outage may also have held up the other hosts.
     status.problems = last_critical_;
@@ -103,7 +104,8 @@ client::PoolStatus PoolChecker::check(const PoolSnapshot& snapshot, ChangeTracke
   return status;
 }
 
-void PoolChecker::check_contents(const PoolContents& pool, client::PoolStatus& status) {
+void PoolChecker::check_contents(const PoolContents& pool, const Result<CopySurvey>& copies,
+                                 client::PoolStatus& status) {
   const std::vector<PoolStore> live_hosts = check_hosts(pool, tracker_, status);
   for (const PoolStore& host : live_hosts) {
     if (pool.host_reports.contains(host.name) || find_member(pool.members, host.name) == nullptr)
@@ -111,6 +113,12 @@ void PoolChecker::check_contents(const PoolContents& pool, client::PoolStatus& s
     const std::string subject = "the certificates of " + host.name;
     if (!tracker_.lasts(subject)) continue;
     status.add_failed_check(subject, "it has not reported them", service_log_advice(host.name));
+  }
+  if (copies) {
+    check_host_copies(*copies, live_hosts, tracker_, status);
+  } else {
+    status.add_failed_check("the copies of the histories", copies.error().text(),
+                            "Run 'vxs pool copies'.");
   }
   check_locks(pool, live_hosts, tracker_, status);
   check_ha_stores(pool, tracker_, status);

@@ -18,7 +18,8 @@ class PoolChecker {
   [[nodiscard]] bool is_settled() const noexcept { return tracker_.is_settled(); }
 
  private:
-  void check_contents(const PoolContents& pool, client::PoolStatus& status);
+  void check_contents(const PoolContents& pool, const Result<CopySurvey>& copies,
+                      client::PoolStatus& status);
 
   ChangeTracker tracker_;
   /// The critical problems in the last readable contents. An outage of etcd does not resolve them.

@@ -9,6 +9,7 @@
 
 #include "replication/etcd/etcd.hh"
 #include "replication/health/peer_links.hh"
+#include "replication/holder/inventory.hh"
 #include "replication/leader/ha_keys.hh"
 #include "replication/locks/local_locks.hh"
 #include "replication/locks/lock_store.hh"
@@ -45,6 +46,7 @@ struct PoolSnapshot {
   std::int64_t time = 0;  ///< in Unix seconds
   Result<PoolContents> contents;
   Result<EtcdHealth> etcd;
+  Result<CopySurvey> copies{};
   // The rest describes the machine that took the snapshot, and is available without etcd.
   std::string host;
   HostReport own_report;

@@ -1,0 +1,287 @@
+#include "replication/app/copy_service.hh"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <filesystem>
+
+#include "daemon/logging/spdlog.hh"
+#include "daemon/process/directories.hh"
+#include "replication/holder/copy_files.hh"
+#include "store/base/text.hh"
+
+namespace vxs::replication {
+namespace {
+
+/// For a machine that is not a holder, while all holders reply.
+constexpr std::chrono::seconds kQuietSurveyInterval{10};
+constexpr int kMaxServingWorkers = 16;
+constexpr std::uint64_t kDefaultEtcdQuota = std::uint64_t{2} << 30;
+/// etcd keeps five log files of 64 MB, and allocates the next one in advance.
+constexpr std::uint64_t kEtcdLogBytes = std::uint64_t{384} << 20;
+
+Result<std::uint64_t> read_etcd_growth(const ClientOptions& options) {
+  const auto etcd = VXS_TRY(connect(options));
+  const EtcdHealth health = VXS_TRY(etcd->health());
+  // The whole quota is reserved, because a defragmentation writes a second database.
+  std::uint64_t quota = 0;
+  for (const EtcdMemberHealth& member : health.members) quota = std::max(quota, member.quota_bytes);
+  if (quota == 0) return not_found("etcd's quota is unknown");
+  return quota + kEtcdLogBytes;
+}
+
+}  // namespace
+
+CopyService::CopyService(const Options& options, const config::Config& config)
+    : options_(options),
+      paths_{config.socket_path, config.copies_dir},
+      state_{.config = config,
+             .policy = rejected("the pool's members are unknown, because etcd is unavailable",
+                                "see 'vxs pool status'")},
+      copies_(options.name, paths_, std::bind_front(&CopyService::open, this)) {
+  for (const Task task : {&CopyService::read_policy, &CopyService::survey_holders,
+                          &CopyService::plan_copies, &CopyService::answer_queries}) {
+    threads_.emplace_back([this, number = threads_.size(), task] { repeat(number, task); });
+  }
+}
+
+CopyService::~CopyService() {
+  stop_.request_stop();
+  threads_.clear();
+  copies_.stop();  // The followers use the tunnels, whose handlers use `copies_`.
+}
+
+CopySurvey CopyService::survey() const {
+  CopySurvey survey = get(&State::survey);
+  for (const auto& [task, error] : get(&State::errors)) {
+    if (survey.own_error.empty()) survey.own_error = error;
+  }
+  return survey;
+}
+
+void CopyService::wait_for_etcd(std::chrono::milliseconds timeout) const {
+  std::unique_lock lock(mutex_);
+  started_.wait_for(lock, timeout, [this] { return !state_.errors.empty(); });
+}
+
+bool CopyService::is_witness() const {
+  const std::scoped_lock lock(mutex_);
+  return state_.policy && state_.policy->is_witness(options_.name);
+}
+
+void CopyService::repeat(std::size_t number, Task task) {
+  std::unique_lock lock(mutex_);
+  // Each task needs a first result of the one before it.
+  started_.wait(lock, stop_.get_token(), [&] { return state_.errors.size() >= number; });
+  for (std::string logged; !stop_.stop_requested();) {
+    // This task does not return while it works.
+    if (task == &CopyService::answer_queries) state_.errors.erase(number);
+    lock.unlock();
+    const Result<void> result = (this->*task)();
+    const std::string error = result ? "" : result.error().text();
+    if (std::exchange(logged, error) != error && !result)
+      spdlog::warn("history service: {}", error);
+    lock.lock();
+    if (state_.errors.insert_or_assign(number, error).second) started_.notify_all();
+    started_.wait_for(lock, stop_.get_token(), kCopyPollInterval, [] { return false; });
+  }
+}
+
+Result<void> CopyService::read_policy() {
+  reload_config();
+  if (!etcd_) etcd_ = VXS_TRY(connect(options_.etcd));
+  // The last known policy applies during an outage of etcd, which the mirror reports.
+  Result<CopyPolicy> policy = read_copy_policy(*etcd_);
+  if (!policy) policy = get(&State::policy);
+  if (!policy) return {};
+  set(&State::policy, policy);
+  if (!tunnels_ && policy->holders.empty()) return {};
+  if (!tunnels_) {
+    const TunnelOptions tunnel{.host = options_.name,
+                               .credentials = options_.etcd,
+                               .serve_history = std::bind_front(&CopyService::serve, this)};
+    tunnels_ = VXS_TRY(start_tunnels(tunnel));
+    set(&State::tunnels, tunnels_.get());
+  }
+  tunnels_->set_members(policy->machines);
+  if (policy->is_holder(options_.name)) {
+    for (const std::string& host : known_hosts()) copies_.add(host);
+  }
+  const Member* const self = find_member(policy->machines, options_.name);
+  if (self == nullptr || self->address.empty()) return {};
+  return tunnels_->listen(self->address, false);
+}
+
+void CopyService::reload_config() {
+  auto files = config::read_config_files(options_.config, false);
+  if (!files || files->empty() || *files == get(&State::config).files) return;
+  Options changed = options_;
+  changed.files = *std::move(files);
+  if (auto config = changed.daemon_config()) {
+    config->socket_path = paths_.daemon_socket;
+    set(&State::config, *std::move(config));
+  }
+}
+
+Result<void> CopyService::survey_holders() {
+  const Result<CopyPolicy> policy = get(&State::policy);
+  if (!policy) return {};
+  const bool is_holder = policy->is_holder(options_.name);
+  const CopySurvey last = get(&State::survey);
+  if (is_holder || last.policy.holders != policy->holders ||
+      Clock::now() >= last.started_at + kQuietSurveyInterval ||
+      std::ranges::any_of(last.inventories, [](const auto& entry) { return !entry.second; })) {
+    set(&State::survey,
+        survey_copies(*policy, std::bind_front(&CopyService::open, this), stop_.get_token()));
+  }
+  if (policy->holders.empty() || stop_.stop_requested()) return {};
+  // With your own etcd, any holder may be running it.
+  if (!is_holder && !policy->etcd_machines.contains(options_.name)) {
+    set(&State::etcd_growth, 0);
+    next_etcd_check_ = {};
+  } else if (Clock::now() >= next_etcd_check_) {
+    const auto growth = read_etcd_growth(options_.etcd);
+    next_etcd_check_ = Clock::now() + std::chrono::seconds(growth ? 600 : 30);
+    if (growth || get(&State::etcd_growth).value_or(0) == 0)
+      set(&State::etcd_growth, growth.value_or(kDefaultEtcdQuota + kEtcdLogBytes));
+  }
+  return {};
+}
+
+Result<void> CopyService::plan_copies() {
+  const config::Config config = get(&State::config);
+  const std::string ha_history = options_.ha_state_dir + "/history.git";
+  CopyPlan plan{.policy = get(&State::policy),
+                .survey = get(&State::survey),
+                .on_disk = measure_copies(paths_, false, config, ha_history),
+                .in_memory = measure_copies(paths_, true, config, ha_history),
+                .avoids_disk = config.history_storage == config::HistoryStorage::kMemory};
+  CopySpace& disk = plan.on_disk;
+  const std::optional<std::uint64_t> etcd_growth = get(&State::etcd_growth);
+  if (!etcd_growth && plan.policy && !plan.policy->holders.empty()) return {};
+  disk.reserved_bytes += etcd_growth.value_or(0);
+  if (plan.policy && plan.policy->is_holder(options_.name)) {
+    for (const auto& [host, copy] : copies_.inventory()) {
+      if (copy.offer.sharing == Sharing::kShared && plan.policy->members.contains(host))
+        disk.copies.try_emplace(host);
+    }
+  }
+  if (plan.policy && !plan.policy->holders.empty())
+    (void)process::make_directory(paths_.in_memory(), process::kStateDirectoryMode);
+  copies_.set_plan(std::move(plan));
+  set(&State::local_hosts, paths_.hosts());
+  for (const std::string& host : hosts_with_generation(paths_.on_disk)) copies_.add(host);
+  for (const std::string& host : get(&State::local_hosts)) copies_.add(host);
+  return {};
+}
+
+std::set<std::string> CopyService::known_hosts() const {
+  const std::scoped_lock lock(mutex_);
+  std::set<std::string> hosts(state_.local_hosts.begin(), state_.local_hosts.end());
+  if (state_.policy) hosts.insert(state_.policy->members.begin(), state_.policy->members.end());
+  for (const auto& [holder, inventory] : state_.survey.inventories) {
+    if (!inventory) continue;
+    for (const auto& [host, copy] : *inventory) {
+      if (copy.seq != 0) hosts.insert(host);
+    }
+  }
+  return hosts;
+}
+
+Result<Upstream> CopyService::open(const Member& peer, const std::string& request,
+                                   const std::stop_token& stop) const {
+  Tunnels* const tunnels = get(&State::tunnels);
+  if (tunnels == nullptr)
+    return rejected("the history service has not started", "see 'vxs status'");
+  return tunnels->open_history(peer, request, stop);
+}
+
+Result<Upstream> CopyService::serve(std::string_view request) {
+  if (get(&State::policy).value_or(CopyPolicy()).holders.empty()) return no_holders_error();
+  const std::string_view verb = consume_until(request, ' ');
+  if (verb == kListRequest) return text_reply(format_inventory(copies_.inventory()));
+  if (verb == kOfferRequest)
+    return text_reply(format_offer(own_.describe(get(&State::config)).offer));
+
+  const bool is_busy = ++servers_ > kMaxServingWorkers;
+  std::shared_ptr<void> slot(nullptr, [this](void* /*unused*/) { --servers_; });
+  if (is_busy) return rejected(options_.name + " is serving too many other fetches", "try again");
+  if (verb == kSearchRequest) return search_copies(std::string(request)).and_then(text_reply);
+  if (verb != kFetchRequest && verb != kViewRequest) return invalid("unknown request");
+  Upstream worker = VXS_TRY(serve_fetch(std::string(request), verb == kViewRequest));
+  worker.carrier = std::make_shared<std::array<std::shared_ptr<void>, 2>>(
+      std::array{std::move(slot), std::move(worker.carrier)});
+  return worker;
+}
+
+Result<Upstream> CopyService::serve_fetch(const std::string& host, bool is_for_memory) {
+  if (host == options_.name) {
+    const auto [offer, repository] = own_.describe(get(&State::config));
+    if (offer.state.stamp.empty() || (offer.sharing == Sharing::kInMemory && !is_for_memory))
+      return rejected(host + " no longer offers its history");
+    return serve_repository(repository, offer.state);
+  }
+  if (!copies_.inventory()[host].exists()) return not_found(options_.name + " has no such copy");
+  const SourceState state = VXS_TRY(copy_state(paths_.copy(host, false), paths_.in_memory()));
+  return serve_repository(paths_.copy(host, false), state);
+}
+
+Result<std::string> CopyService::search_copies(const std::string& vm) {
+  std::vector<std::string> repositories;
+  for (const auto& [host, copy] : copies_.inventory()) {
+    if (copy.is_complete && !copy.is_stale && copy.error.empty() &&
+        copy.offer.sharing == Sharing::kShared)
+      repositories.push_back(paths_.copy(host, false));
+  }
+  if (repositories.empty()) return "";
+  // The caller waits for five seconds. Without a result, it has to fetch every history.
+  const auto without_vm =
+      run_worker(CopyWorker::search(repositories, vm), stop_.get_token(), std::chrono::seconds(4));
+  std::string hosts;
+  for (const std::string& repository : without_vm.value_or(std::vector<std::string>()))
+    hosts += std::filesystem::path(repository).stem().string() + '\n';
+  return hosts;
+}
+
+Result<void> CopyService::answer_queries() {
+  return serve_queries(paths_.service_socket(), std::bind_front(&CopyService::answer, this),
+                       stop_.get_token());
+}
+
+Result<std::string> CopyService::answer(client::CopyPacket request, const std::string& argument,
+                                        const QueryProgress& progress) {
+  const CopyPolicy policy = VXS_TRY(get(&State::policy));
+  if (request == client::CopyPacket::kHosts) return fmt::to_string(fmt::join(known_hosts(), "\n"));
+  if (policy.holders.empty()) return no_holders_error();
+  if (request == client::CopyPacket::kFetch) {
+    if (const auto hosts = known_hosts(); !hosts.contains(argument)) {
+      return not_found("it is not a member, and no reachable holder has a copy",
+                       fmt::format("the known hosts are {}", fmt::join(hosts, ", ")));
+    }
+    VXS_TRY(copies_.request(argument, progress));
+    return "";
+  }
+  if (policy.is_holder(options_.name)) return search_copies(argument);
+  const CopySurvey survey = get(&State::survey);
+  for (const Member& holder : policy.holders) {
+    const auto last = survey.inventories.find(holder.name);
+    if (last != survey.inventories.end() && !last->second) continue;
+    if (!progress("searching the copies on " + holder.name)) break;
+    const std::string search = fmt::format("{} {}", kSearchRequest, argument);
+    if (auto hosts = read_text_reply(open(holder, search, stop_.get_token()))) return hosts;
+  }
+  return rejected("no holder is reachable", "see 'vxs pool copies'");
+}
+
+Result<CopySurvey> survey_copies(Etcd& etcd, const Options& options,
+                                 const std::set<std::string>& skipped) {
+  CopyPolicy policy = VXS_TRY(read_copy_policy(etcd));
+  if (policy.holders.empty()) return CopySurvey{.policy = std::move(policy)};
+  const TunnelOptions tunnel{.host = options.name, .credentials = options.etcd};
+  const auto tunnels = VXS_TRY(start_tunnels(tunnel));
+  return survey_copies(std::move(policy), std::bind_front(&Tunnels::open_history, tunnels.get()),
+                       {}, skipped);
+}
+
+}  // namespace vxs::replication

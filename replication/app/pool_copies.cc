@@ -1,0 +1,169 @@
+// `vxs pool copies`: lists the copies of the hosts' histories, selects the holders, or deletes
+// copies.
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <ctime>
+#include <filesystem>
+
+#include "replication/app/commands.hh"
+#include "replication/app/copy_service.hh"
+#include "replication/holder/copy_files.hh"
+#include "replication/locks/lock_store.hh"
+#include "replication/vms/old_mirrors.hh"
+#include "replication/vms/pool_vms.hh"
+#include "store/base/byte_size.hh"
+#include "store/base/json/json_line.hh"
+
+namespace vxs::replication {
+namespace {
+
+constexpr const char* kCopyRowFormat = "{:<20} {:<20} {:<12} {:>8} {:>12} {:>10}{}\n";
+
+/// Uses the certificate of etcd's root user, if the set-up has installed one on this machine.
+Result<std::unique_ptr<Etcd>> connect_as_administrator(ClientOptions options) {
+  const std::string stem = std::filesystem::path(options.cert).replace_filename("admin/root");
+  if (!options.cert.empty() && ::access((stem + ".key").c_str(), R_OK) == 0) {
+    options.cert = stem + ".pem";
+    options.key = stem + ".key";
+  }
+  return connect(options);
+}
+
+Result<void> put_as_administrator(Etcd& etcd, const Transaction::Put& put) {
+  const auto committed = commit_or_fail(etcd, {.puts = {put}});
+  if (committed) return {};
+  return with_hint(committed.error(),
+                   "run this command on a machine that runs etcd. With your own etcd, pass the "
+                   "certificate of its root user with --cert and --key");
+}
+
+Result<void> change_holders(Context& context, const std::vector<std::string>& names) {
+  const auto etcd = VXS_TRY(connect_as_administrator(context.options.etcd));
+  const CopyPolicy policy = VXS_TRY(read_copy_policy(*etcd));
+  for (const std::string& name : names) {
+    if (find_member(policy.machines, name) == nullptr) return not_found(not_a_member(name));
+  }
+  if (names.empty() && policy.etcd_machines.empty()) {
+    return not_found("no member is registered as running etcd",
+                     "name the holders with 'vxs pool copies --holders NAME...'");
+  }
+  VXS_TRY(put_as_administrator(*etcd, select_holders(names)));
+  fmt::print("The copies of the hosts' histories are kept on {}.\n",
+             names.empty() ? "the machines that run etcd" : fmt::to_string(fmt::join(names, ", ")));
+  const auto old = delete_old_mirrors(*etcd, std::time(nullptr));
+  if (!old) {
+    fmt::print(stderr, "warning: cannot delete the old journal mirrors: {}\n", old.error().text());
+    return {};
+  }
+  for (const std::string& host : old->deleted)
+    fmt::print("Deleted the journal mirror of {} from etcd.\n", host);
+  for (const std::string& host : old->running)
+    fmt::print(stderr,
+               "warning: {} still runs 0.3.0, and mirrors its journal until it is upgraded\n",
+               host);
+  return {};
+}
+
+Result<void> delete_copies(Context& context, const std::string& host) {
+  CopySurvey survey = VXS_TRY(survey_copies(context.etcd, context.options));
+  const bool is_member = survey.policy.members.contains(host);
+  bool may_exist = is_member || survey.inventories.empty();
+  // The time exceeds any generation that a restore of etcd has lost, or that an absent holder has.
+  CopyGeneration generation = std::max(survey.policy.generations[host],
+                                       static_cast<CopyGeneration>(std::time(nullptr)) * 1000);
+  for (const auto& [holder, inventory] : survey.inventories) {
+    may_exist = may_exist || !inventory || inventory->contains(host);
+    if (inventory && inventory->contains(host))
+      generation = std::max(generation, inventory->at(host).generation);
+  }
+  if (!may_exist) return not_found("no holder has a copy of " + host, "see 'vxs pool copies'");
+  const auto etcd = VXS_TRY(connect_as_administrator(context.options.etcd));
+  VXS_TRY(put_as_administrator(*etcd, set_generation(host, generation + 1)));
+  fmt::print("Each machine deletes its copy of {} now, or when it returns.\n", host);
+  if (is_member)
+    fmt::print("{} is a member, so it is copied again unless it sets share-history = false.\n",
+               host);
+  return {};
+}
+
+std::string_view copy_state_name(const CopyEntry& copy, bool is_member) {
+  if (!is_member) return "removed";
+  if (copy.offer.sharing != Sharing::kShared) return sharing_name(copy.offer.sharing);
+  if (copy.is_stale || !copy.error.empty()) return copy.seq == 0 ? "absent" : "stale";
+  return copy.is_complete ? "current" : "fetching";
+}
+
+void print_copy(const std::string& host, const std::string& holder, const CopyEntry& copy,
+                bool is_member, bool json) {
+  const std::string_view state = copy_state_name(copy, is_member);
+  const std::string error = is_member && copy.offer.sharing == Sharing::kShared ? copy.error : "";
+  std::optional<std::int64_t> age;
+  if (copy.offer.state.age_us >= 0) age = copy.offer.state.age_us / 1'000'000;
+  if (!json) {
+    return fmt::print(kCopyRowFormat, host, holder, state, age ? format_age(*age) : "-", copy.seq,
+                      format_size(copy.bytes), error.empty() ? "" : "  " + error);
+  }
+  fmt::print("{}", json_line("pool_copy", {{"host", host},
+                                           {"holder", holder},
+                                           {"state", state},
+                                           {"age_seconds", or_null(age)},
+                                           {"seq", copy.seq},
+                                           {"bytes", copy.bytes},
+                                           {"error", or_null(error)}}));
+}
+
+void print_copies_header(bool json) {
+  if (!json) fmt::print(kCopyRowFormat, "HOST", "HOLDER", "STATE", "AGE", "SEQ", "SIZE", "");
+}
+
+void list_local_copies(const Options& options, bool json) {
+  const auto config = options.daemon_config();
+  if (!config) return;
+  const client::CopyPaths paths{config->socket_path, config->copies_dir};
+  print_copies_header(json);
+  for (const std::string& host : paths.hosts()) {
+    CopyEntry copy = describe_copy(paths, host, false);
+    copy.is_stale = std::chrono::microseconds(copy.offer.state.age_us) > CopySet::kStaleAge;
+    if (copy.exists()) print_copy(host, options.name, copy, true, json);
+  }
+}
+
+int list_copies(Context& context, bool json) {
+  const auto survey = survey_copies(context.etcd, context.options);
+  if (!survey) {
+    list_local_copies(context.options, json);
+    return report_failure("cannot list the copies on other machines: ", survey.error());
+  }
+  if (survey->policy.holders.empty()) return report_error(kExitRefused, no_holders_error().value());
+  int status = kExitOk;
+  std::map<std::pair<std::string, std::string>, CopyEntry> rows;
+  for (const auto& [holder, inventory] : survey->inventories) {
+    if (!inventory)
+      status =
+          report_failure(fmt::format("cannot list the copies on {}: ", holder), inventory.error());
+    for (const auto& [host, copy] : inventory.value_or(Inventory())) rows[{host, holder}] = copy;
+  }
+  print_copies_header(json);
+  for (const auto& [names, copy] : rows) {
+    const bool is_member = survey->policy.members.contains(names.first);
+    if (is_member || copy.exists()) print_copy(names.first, names.second, copy, is_member, json);
+  }
+  return status;
+}
+
+}  // namespace
+
+int run(Context& context, const CopiesOptions& options) {
+  if (!options.deleted_host.empty()) {
+    const auto deleted = delete_copies(context, options.deleted_host);
+    return deleted ? kExitOk : report_failure("cannot delete the copies: ", deleted.error());
+  }
+  if (!options.enable && options.holders.empty()) return list_copies(context, options.json);
+  const auto changed = change_holders(context, options.holders);
+  return changed ? kExitOk : report_failure("cannot select the holders: ", changed.error());
+}
+
+}  // namespace vxs::replication

@@ -1,0 +1,55 @@
+#include "replication/holder/allowance.hh"
+
+#include <algorithm>
+#include <bit>
+#include <vector>
+
+namespace vxs::replication {
+namespace {
+
+constexpr std::uint64_t kUnlimitedBytes = std::uint64_t{1} << 56;
+
+/// Keeps five significant bits, so that a small change on the disk causes no fetch or deletion.
+std::uint64_t coarsen(std::uint64_t bytes) {
+  return bytes - bytes % std::max<std::uint64_t>(1, std::bit_floor(bytes) / 16);
+}
+
+/// Includes room for the changes that the next fetch brings.
+std::uint64_t demand_of(const CopySpace::Usage& usage) {
+  if (usage.wanted_bytes == 0) return kUnlimitedBytes;
+  return std::min(std::max(usage.wanted_bytes, usage.bytes), kUnlimitedBytes) / 4 * 5 + (4U << 20U);
+}
+
+/// `demands` is sorted, and contains `own`.
+std::uint64_t fair_share(const std::vector<std::uint64_t>& demands, std::uint64_t own,
+                         std::uint64_t total) {
+  for (std::size_t i = 0; i < demands.size(); total -= demands[i++]) {
+    const std::uint64_t equal_share = total / (demands.size() - i);
+    if (demands[i] > equal_share) return std::min(own, equal_share);
+  }
+  return own + total / demands.size();
+}
+
+}  // namespace
+
+std::uint64_t CopySpace::allowance(const std::string& host) const {
+  const Usage own = copies.contains(host) ? copies.at(host) : Usage();
+  std::vector<std::uint64_t> demands{demand_of(own)};
+  std::uint64_t others = 0;
+  for (const auto& [name, usage] : copies) {
+    if (name == host) continue;
+    demands.push_back(demand_of(usage));
+    others += usage.bytes;
+  }
+  std::ranges::sort(demands);
+  const std::uint64_t room = others + own.bytes + std::min(free_bytes, kUnlimitedBytes);
+  const std::uint64_t configured = limit == 0 ? kUnlimitedBytes : limit;
+  const std::uint64_t total = std::min(configured, room - std::min(room, reserved_bytes));
+  // A copy grows into its share only once the others have vacated it.
+  const std::uint64_t vacant = std::max(own.bytes, coarsen(total - std::min(total, others)));
+  return std::max(
+      std::min(coarsen(fair_share(demands, demand_of(own), total)), vacant),
+      std::min({own.bytes, kProtectedCopyBytes, fair_share(demands, demand_of(own), configured)}));
+}
+
+}  // namespace vxs::replication

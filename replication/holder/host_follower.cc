@@ -1,0 +1,202 @@
+#include "replication/holder/host_follower.hh"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "daemon/logging/spdlog.hh"
+#include "replication/holder/copy_files.hh"
+#include "store/base/byte_size.hh"
+
+namespace vxs::replication {
+namespace {
+
+/// Returns the entries for `host` of the holders other than `self`, the most recent copy first.
+std::vector<std::pair<Member, CopyEntry>> copies_elsewhere(const CopySurvey& survey,
+                                                           const std::string& host,
+                                                           const std::string& self) {
+  std::vector<std::pair<Member, CopyEntry>> copies;
+  for (const auto& [holder, inventory] : survey.inventories) {
+    if (holder != self && inventory && inventory->contains(host))
+      copies.emplace_back(*find_member(survey.policy.holders, holder), inventory->at(host));
+  }
+  // An unknown age is negative, and sorts last.
+  std::ranges::sort(copies, {}, [](const auto& copy) {
+    return static_cast<std::uint64_t>(copy.second.offer.state.age_us);
+  });
+  return copies;
+}
+
+}  // namespace
+
+Result<void> HostFollower::run_round(const CopyPlan& plan,
+                                     std::optional<Clock::time_point> used_at) {
+  has_more_ = false;
+  const bool is_holder = plan.policy && plan.policy->is_holder(context_.name);
+  const Clock::duration unused = Clock::now() - used_at.value_or(started_at_);
+  const bool is_in_use = used_at && unused < kUnusedInMemory;
+  is_in_memory_ =
+      !has_directory(false) && (has_directory(true) || (plan.avoids_disk && !is_holder));
+  VXS_TRY(apply_deletions(plan));
+  VXS_TRY(delete_unused(plan, unused));
+  if (!is_holder && !is_in_use && !has_directory(is_in_memory_)) return {};
+
+  Result<void> result = follow_host(plan, is_in_use || has_directory(true));
+  if (!result && plan.policy && sharing_ != Sharing::kOptedOut && sharing_ != Sharing::kInMemory) {
+    std::optional<CopySurvey> fresh;
+    if (is_in_use && !has_directory(is_in_memory_) && unused < kCopyPollInterval) {
+      fresh = survey_copies(*plan.policy, context_.open, stop_, {host_});
+    }
+    const Result<void> fetched = follow_holders(plan, fresh ? *fresh : plan.survey);
+    if (!fetched && result.error().kind != Error::Kind::kRejected && entry().seq == 0)
+      result = fetched;
+  }
+  const bool has_lost_host = std::exchange(was_following_, result.has_value()) && !result;
+  if (entry().bytes != 0 &&
+      (has_lost_host || (Clock::now() >= next_maintenance_ && needs_maintenance(options(plan))))) {
+    const auto maintained =
+        context_.slots.run(stop_, [&] { return run(CopyWorker::maintain(options(plan))); });
+    // Limits the cost of a copy that cannot be repaired or shrunk.
+    if (needs_maintenance(options(plan)))
+      next_maintenance_ = Clock::now() + std::chrono::minutes(1);
+    VXS_TRY(maintained);
+  }
+  return result;
+}
+
+CopyEntry HostFollower::entry() const {
+  CopyEntry entry = describe_copy(context_.paths, host_, is_in_memory_);
+  entry.offer.sharing = sharing_;
+  entry.generation = generation_;
+  return entry;
+}
+
+CopyOptions HostFollower::options(const CopyPlan& plan) const {
+  const std::uint64_t allowance = (is_in_memory_ ? plan.in_memory : plan.on_disk).allowance(host_);
+  return {.repository = repository(),
+          .run_directory = context_.paths.in_memory(),
+          .host = host_,
+          .max_bytes = std::max<std::uint64_t>(allowance, 1)};
+}
+
+bool HostFollower::has_directory(bool is_in_memory) const {
+  return ::access(context_.paths.copy(host_, is_in_memory).c_str(), F_OK) == 0;
+}
+
+Result<void> HostFollower::apply_deletions(const CopyPlan& plan) {
+  for (const bool is_in_memory : {false, true}) {
+    const CopyGeneration saved = VXS_TRY(read_generation(context_.paths.copy(host_, is_in_memory)));
+    generation_ = std::max(generation_, saved);
+  }
+  if (plan.policy && plan.policy->generations.contains(host_))
+    VXS_TRY(delete_older_than(plan.policy->generations.at(host_)));
+  for (const auto& [holder, copy] : copies_elsewhere(plan.survey, host_, context_.name))
+    VXS_TRY(delete_older_than(copy.generation));
+  return {};
+}
+
+Result<void> HostFollower::delete_older_than(CopyGeneration generation) {
+  if (generation <= generation_) return {};
+  for (const bool is_in_memory : {false, true}) {
+    if (has_directory(is_in_memory)) spdlog::info("deleting the copy of {}", host_);
+    VXS_TRY(delete_copy(context_.paths.copy(host_, is_in_memory)));
+  }
+  VXS_TRY(write_generation(repository(), generation));
+  generation_ = generation;
+  return {};
+}
+
+Result<void> HostFollower::delete_unused(const CopyPlan& plan, Clock::duration unused) {
+  if (unused >= kUnusedInMemory) VXS_TRY(delete_copy(context_.paths.copy(host_, true)));
+  if (unused < kUnusedOnDisk || !plan.policy || plan.policy->is_holder(context_.name)) return {};
+  // This may be a former holder, with the last copy of a dead host.
+  for (const auto& [holder, copy] : copies_elsewhere(plan.survey, host_, context_.name)) {
+    if (copy.is_complete && (!copy.is_stale || copy.seq >= entry().seq))
+      return delete_copy(context_.paths.copy(host_, false));
+  }
+  return {};
+}
+
+Result<void> HostFollower::follow_host(const CopyPlan& plan, bool is_in_use) {
+  if (!plan.policy) return tl::unexpected(plan.policy.error());
+  if (plan.policy->holders.empty()) return no_holders_error();
+  if (!plan.policy->members.contains(host_))
+    return not_found(host_ + " is not a member of the pool", "see 'vxs pool copies'");
+  const Member& member = *find_member(plan.policy->machines, host_);
+  const Offer offer =
+      VXS_TRY(read_text_reply(context_.open(member, std::string(kOfferRequest), stop_))
+                  .and_then(parse_offer));
+  sharing_ = offer.sharing;
+  const bool is_holder = plan.policy->is_holder(context_.name);
+  if ((sharing_ == Sharing::kOptedOut || sharing_ == Sharing::kInMemory) && has_directory(false)) {
+    // The new generation reaches the holders that are away, even if the host dies first.
+    VXS_TRY(is_holder ? delete_older_than(generation_ + 1) : delete_copy(repository()));
+  }
+  is_in_memory_ =
+      sharing_ == Sharing::kInMemory || (plan.avoids_disk && !is_holder && !has_directory(false));
+  if (!is_in_memory_ || sharing_ == Sharing::kOptedOut)
+    VXS_TRY(delete_copy(context_.paths.copy(host_, true)));
+  if (sharing_ == Sharing::kOptedOut) {
+    return rejected(host_ + " does not share its history",
+                    "run the command on that host, or set share-history = true there");
+  }
+  if (offer.state.stamp.empty())
+    return not_found(host_ + " has no history", "run 'vxs status' on that host");
+  if (is_in_memory_ && !is_in_use) return {};
+  return fetch(plan, member, offer.state);
+}
+
+Result<void> HostFollower::follow_holders(const CopyPlan& plan, const CopySurvey& survey) {
+  Result<void> result;
+  // An older copy may still have a deletion or an epoch that the others lack.
+  for (auto& [holder, copy] : copies_elsewhere(survey, host_, context_.name)) {
+    VXS_TRY(delete_older_than(copy.generation));
+    if (!copy.exists() || copy.generation != generation_ || !plan.policy->is_holder(holder.name))
+      continue;
+    copy.advance(Clock::now() - survey.started_at);
+    if (auto fetched = fetch(plan, holder, copy.offer.state); !fetched) result = std::move(fetched);
+  }
+  return result;
+}
+
+Result<void> HostFollower::fetch(const CopyPlan& plan, const Member& peer,
+                                 const SourceState& state) {
+  const CopyOptions copy = options(plan);
+  if (!check_copy(copy, state)) return {};
+  if (copy.max_bytes == 1) {
+    return rejected(
+        fmt::format("{} has no space for {}: it reserves {} for etcd and its own data",
+                    context_.name, copy.repository,
+                    format_size((is_in_memory_ ? plan.in_memory : plan.on_disk).reserved_bytes)),
+        "free some space, or change copies-dir or copies-max-size");
+  }
+  if (const auto last = failures_.find(peer.name);
+      last != failures_.end() && Clock::now() < last->second.retry_at) {
+    return tl::unexpected(last->second.error);
+  }
+  VXS_TRY(create_copy(copy.repository));
+  if (VXS_TRY(read_generation(copy.repository)) != generation_)
+    VXS_TRY(write_generation(copy.repository, generation_));
+  const std::uint64_t bytes_before = entry().bytes;
+  Clock::time_point start;
+  Result<void> result = context_.slots.run(stop_, [&]() -> Result<void> {
+    start = Clock::now();
+    const auto request = fmt::format("{} {}", is_in_memory_ ? kViewRequest : kFetchRequest, host_);
+    Upstream tunnel = VXS_TRY(context_.open(peer, request, stop_));
+    return run(CopyWorker::follow(copy, std::move(tunnel.socket)));
+  });
+  // A peer that keeps failing slowly occupies a slot for at most half of the time.
+  if (!result) failures_[peer.name] = {result.error(), Clock::now() + (Clock::now() - start)};
+  const CopyEntry after = entry();
+  has_more_ = has_more_ || (result && !after.is_complete && after.bytes != bytes_before);
+  return result;
+}
+
+Result<void> HostFollower::run(Result<CopyWorker> worker) const {
+  const auto lines = VXS_TRY(run_worker(std::move(worker), stop_));
+  for (const std::string& line : lines) spdlog::info("copy of {}: {}", host_, line);
+  return {};
+}
+
+}  // namespace vxs::replication

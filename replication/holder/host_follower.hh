@@ -1,0 +1,81 @@
+// Maintains this machine's copy of one host's history. See README.md for the rules.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "daemon/client/copies.hh"
+#include "replication/holder/allowance.hh"
+#include "replication/holder/inventory.hh"
+#include "replication/holder/worker_slots.hh"
+
+namespace vxs::replication {
+
+/// The parts of a machine that its followers share.
+struct FollowerContext {
+  std::string name;  ///< of this machine
+  client::CopyPaths paths;
+  OpenHistory open;
+  WorkerSlots slots{};
+};
+
+/// The input of a round.
+struct CopyPlan {
+  /// An error until etcd has been read. It may be newer than the survey's.
+  Result<CopyPolicy> policy;
+  CopySurvey survey{};
+  CopySpace on_disk{}, in_memory{};
+  bool avoids_disk = false;  ///< this machine's own history is in memory
+};
+
+/// Not thread-safe.
+class HostFollower {
+ public:
+  using Clock = std::chrono::steady_clock;
+  /// How long a copy that was fetched on demand outlasts its last use.
+  static constexpr std::chrono::minutes kUnusedInMemory{10}, kUnusedOnDisk{24 * 60};
+
+  /// `context` must outlive this object.
+  HostFollower(FollowerContext& context, std::string host, std::stop_token stop)
+      : context_(context), host_(std::move(host)), stop_(std::move(stop)) {}
+
+  /// Deletes, fetches and expires as necessary. `used_at` is the time of the last query. Returns
+  /// the reason if the copy could not be updated from its host.
+  [[nodiscard]] Result<void> run_round(const CopyPlan& plan,
+                                       std::optional<Clock::time_point> used_at);
+
+  /// Describes the copy, except for `is_stale` and `error`.
+  [[nodiscard]] CopyEntry entry() const;
+  [[nodiscard]] bool is_in_memory() const { return is_in_memory_; }
+  /// Returns whether the last round made progress, but left older changes for the next one.
+  [[nodiscard]] bool has_more() const { return has_more_; }
+
+ private:
+  [[nodiscard]] std::string repository() const { return context_.paths.copy(host_, is_in_memory_); }
+  [[nodiscard]] CopyOptions options(const CopyPlan& plan) const;
+  [[nodiscard]] bool has_directory(bool is_in_memory) const;
+  [[nodiscard]] Result<void> apply_deletions(const CopyPlan& plan);
+  [[nodiscard]] Result<void> delete_older_than(CopyGeneration generation);
+  [[nodiscard]] Result<void> delete_unused(const CopyPlan& plan, Clock::duration unused);
+  [[nodiscard]] Result<void> follow_host(const CopyPlan& plan, bool is_in_use);
+  [[nodiscard]] Result<void> follow_holders(const CopyPlan& plan, const CopySurvey& survey);
+  [[nodiscard]] Result<void> fetch(const CopyPlan& plan, const Member& peer,
+                                   const SourceState& state);
+  [[nodiscard]] Result<void> run(Result<CopyWorker> worker) const;
+
+  FollowerContext& context_;
+  const std::string host_;
+  const std::stop_token stop_;
+  const Clock::time_point started_at_ = Clock::now();
+  Sharing sharing_ = Sharing::kShared;
+  CopyGeneration generation_ = 0;
+  bool is_in_memory_ = false, has_more_ = false, was_following_ = false;
+  Clock::time_point next_maintenance_{};
+  struct Failure {
+    Error error;
+    Clock::time_point retry_at;
+  };
+  std::map<std::string, Failure> failures_;  ///< of the last fetch from each peer
+};
+
+}  // namespace vxs::replication
