@@ -17,14 +17,17 @@ refused() {
   matches "$output" "$1" && grep -E -m1 -- "$1" <<<"$output"
 }
 
+# prints REGEX COMMAND...: ignores the exit status, and where the lines wrap.
+prints() { matches "$("${@:2}" 2>&1 | tr -s '[:space:]' ' ')" "$1"; }
+
 # ---- The VM ----
 
 shared_disk=/dev/disk/by-id/wwn-0x5000000000000001
 
 # Debian's Xen cannot migrate a PV guest.
-define_web1() {
+define_web1() { # [DISK [XL_SETTING...]]
   define_guest web1 "type='pvh'" "tsc_mode='native'" 'vif=[]' memory=128 \
-    "disk=['vdev=xvda,script=block-pool,target=$shared_disk']"
+    "disk=['vdev=xvda,script=block-pool,target=${1:-$shared_disk}']" "${@:2}"
 }
 create_web1() { xl create --quiet "$@" /etc/xen/web1.cfg; } # [OPTION...]
 # migrate_web1 HOST [FILTER]: plain TCP replaces ssh, whose encryption is slow under emulation. The
@@ -55,6 +58,15 @@ locks_are() {
 offer() { mkdir -p /run/offer && mv "$@" /run/offer && busybox httpd -h /run/offer; } # FILE...
 download() { busybox wget -q "http://$(address "$1")/$2"; }                           # HOST FILE
 
+# ---- The histories ----
+
+# A query would fetch the latest changes itself, and so would not test the holders.
+# Delay: a copy is at most this far behind.
+let_copies_catch_up() { sleep 15; }
+# has_aged_history HOST: the changes on both sides of the aged store's busy day are present.
+has_aged_history() { prints 'day 175.*day 145' vxs --host "$1" log /aged/day; }
+has_release() { prints "$2" vxs --host "$1" log /tool/vxenstored/forced-release; } # HOST REGEX
+
 diagnose() {
   trap - ERR
   set +e
@@ -63,5 +75,6 @@ diagnose() {
   tail /var/log/xen/xen-hotplug.log
   xl list
   vxs pool locks
+  vxs pool copies
   vxs pool status
 }

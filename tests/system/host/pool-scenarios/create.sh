@@ -16,3 +16,10 @@ run vxs pool join host-b.join
 #: on witness
 download host-a witness.join
 run vxs pool join witness.join
+
+#: on host-a host-b witness
+for other in host-a host-b; do
+  [ "$other" != "$HOST" ] || continue
+  check "$other is copied without further set-up" within 180 test -d "/var/lib/vxenstored-copies/$other.git"
+  check 'the copy has its aged history' within 180 has_aged_history "$other"
+done

@@ -14,3 +14,5 @@ XENSTORED_PATH=/run/vxenstored-ha/socket check 'the standby forwards' within 90 
 #: switch-off
 #: on host-b
 XENSTORED_PATH=/run/vxenstored-ha/socket check 'the standby takes over' within 90 has_value /a 2
+check 'its history has the writes of the dead leader' \
+  within 60 prints 'write /a 1.{1,3}2 .*create /a 1' vxs --state-dir /var/lib/vxenstored-ha log /a

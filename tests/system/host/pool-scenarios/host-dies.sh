@@ -3,6 +3,7 @@
 # shellcheck shell=bash
 #: on host-a
 check 'the guest leaves a note in Xenstore' guest_prints ok 'xenstore-write data/note farewell; echo ok'
+let_copies_catch_up
 
 #: on host-b
 check 'a live host is not released' \
@@ -14,10 +15,10 @@ check 'a live host is not released' \
 is_listed() { matches "$(vxs pool vms --host host-a || true)" '^web1 .*host unreachable'; }
 check "the dead host's VM is listed" within 60 is_listed
 check 'the status reports the host' refused 'host-a has sent no heartbeat' vxs pool status
-check 'its last Xenstore state is available' \
-  matches "$(vxs pool open host-a -- xenstore-ls -f /local/domain)" 'data/note = "farewell"'
+check 'its last changes are available' prints 'data/note farewell' vxs --host host-a log -n 20
 check 'its lock has not expired' refused 'in use by web1 on host-a' create_web1
 run vxs pool release host-a --already-fenced
+check 'the release is in the history' within 30 has_release host-b 'host=host-a vm=web1 disk=wwid-'
 run create_web1
 check 'the guest boots' within 90 is_booted web1
 check 'it reads what it wrote on the dead host' guest_reads first

@@ -6,5 +6,8 @@ run dpkg --install /test/vxenstored.deb /test/vxenstored-replicate.deb
 [ "$HOST" = host-a ] || systemctl disable --quiet --now etcd
 
 #: on host-a host-b
+mkdir -p /var/lib/vxenstored
+tar -C /var/lib/vxenstored --no-same-owner -xf /test/aged-store.tar
 run vxenstored-enable
+check 'the aged history continues' within 60 prints 'day 175' vxs log /aged/day
 define_web1

@@ -14,6 +14,7 @@ run xl save web1 /srv/web1.save
 #: on host-b
 check 'a release warns about the image' \
   matches "$(vxs pool release host-a --disk wwid-35000000000000001 2>&1)" 'image .* is now invalid'
+check 'the release is in the history' within 30 has_release host-b 'host=host-a vm=web1 '
 run create_web1 -p
 run xl destroy web1
 check 'xl destroy releases the lock at once' locks_are ''

@@ -2,8 +2,6 @@
 # after: create
 # shellcheck shell=bash
 #: on host-a
-run systemctl restart vxenstored-replicate
-run systemctl reload vxenstored
 run create_web1
 check 'the guest boots' within 90 is_booted web1
 check 'it writes to the shared disk' guest_writes first
