@@ -14,10 +14,10 @@ std::uint64_t coarsen(std::uint64_t bytes) {
   return bytes - bytes % std::max<std::uint64_t>(1, std::bit_floor(bytes) / 16);
 }
 
-/// Includes room for the changes that the next fetch brings.
+/// Even a small copy needs room for a burst of changes.
 std::uint64_t demand_of(const CopySpace::Usage& usage) {
   if (usage.wanted_bytes == 0) return kUnlimitedBytes;
-  return std::min(std::max(usage.wanted_bytes, usage.bytes), kUnlimitedBytes) / 4 * 5 + (4U << 20U);
+  return std::min(std::max(usage.wanted_bytes, usage.bytes), kUnlimitedBytes) + (4U << 20U);
 }
 
 /// `demands` is sorted, and contains `own`.

@@ -160,9 +160,11 @@ Result<void> HostFollower::follow_holders(const CopyPlan& plan, const CopySurvey
   return result;
 }
 
-Result<void> HostFollower::fetch(const CopyPlan& plan, const Member& peer,
-                                 const SourceState& state) {
-  const CopyOptions copy = options(plan);
+Result<void> HostFollower::fetch(const CopyPlan& plan, const Member& peer, const SourceState& state,
+                                 int earlier) {
+  if (earlier == 0 && !has_directory(is_in_memory_)) fetch_earlier(plan);
+  CopyOptions copy = options(plan);
+  if (earlier != 0) copy.turn = {};
   if (!check_copy(copy, state)) return {};
   if (copy.max_bytes == 1) {
     return rejected(
@@ -182,7 +184,8 @@ Result<void> HostFollower::fetch(const CopyPlan& plan, const Member& peer,
   Clock::time_point start;
   Result<void> result = context_.slots.run(stop_, [&]() -> Result<void> {
     start = Clock::now();
-    const auto request = fmt::format("{} {}", is_in_memory_ ? kViewRequest : kFetchRequest, host_);
+    const auto request =
+        fmt::format("{} {}~{}", is_in_memory_ ? kViewRequest : kFetchRequest, host_, earlier);
     Upstream tunnel = VXS_TRY(context_.open(peer, request, stop_));
     return run(CopyWorker::follow(copy, std::move(tunnel.socket)));
   });
@@ -191,6 +194,21 @@ Result<void> HostFollower::fetch(const CopyPlan& plan, const Member& peer,
   const CopyEntry after = entry();
   has_more_ = has_more_ || (result && !after.is_complete && after.bytes != bytes_before);
   return result;
+}
+
+/// A new copy replays the host's reinstallations: the worker sets each history aside for the next.
+void HostFollower::fetch_earlier(const CopyPlan& plan) {
+  const auto copies = copies_elsewhere(plan.survey, host_, context_.name);
+  const auto count = [this](const auto& copy) {
+    return copy.second.generation == generation_ ? int{copy.second.earlier} : 0;
+  };
+  const auto best = std::ranges::max_element(copies, {}, count);
+  for (int earlier = best == copies.end() ? 0 : count(*best); earlier > 0; --earlier) {
+    const auto fetched = fetch(plan, best->first, {}, earlier);
+    if (!fetched && has_directory(is_in_memory_))
+      return spdlog::warn("cannot fetch an earlier history of {}: {}", host_,
+                          fetched.error().text());
+  }
 }
 
 Result<void> HostFollower::run(Result<CopyWorker> worker) const {

@@ -60,7 +60,8 @@ class HostFollower {
   [[nodiscard]] Result<void> follow_host(const CopyPlan& plan, bool is_in_use);
   [[nodiscard]] Result<void> follow_holders(const CopyPlan& plan, const CopySurvey& survey);
   [[nodiscard]] Result<void> fetch(const CopyPlan& plan, const Member& peer,
-                                   const SourceState& state);
+                                   const SourceState& state, int earlier = 0);
+  void fetch_earlier(const CopyPlan& plan);
   [[nodiscard]] Result<void> run(Result<CopyWorker> worker) const;
 
   FollowerContext& context_;
