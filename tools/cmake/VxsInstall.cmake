@@ -12,7 +12,7 @@ install(TARGETS vxs DESTINATION ${CMAKE_INSTALL_BINDIR})
 install(PROGRAMS systemd/vxenstored-archive tools/packaging/vxenstored-enable
   tools/packaging/vxenstored-disable TYPE SBIN)
 if(TARGET vxenstored-replicate)
-  install(TARGETS vxenstored-replicate DESTINATION ${CMAKE_INSTALL_SBINDIR})
+  install(TARGETS vxenstored-replicate vxenstored-copy DESTINATION ${CMAKE_INSTALL_SBINDIR})
   install(PROGRAMS systemd/vxenstored-replicate-wait DESTINATION lib/vxenstored)
   install(PROGRAMS replication/setup/pool-setup DESTINATION lib/vxenstored)
   install(DIRECTORY replication/setup/pool_setup DESTINATION lib/vxenstored

@@ -358,6 +358,16 @@ groups:
             Renew it, or hosts will lose their connection to etcd. `vxs status` shows the details
             and the remedy.
 
+      - alert: XenstoreCopyStale
+        expr: vxenstored_problem{problem="copy-stale"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A copy of a history is old or missing, as seen from {{ $labels.instance }}
+          description: >-
+            If the host fails, its last changes may be unavailable. `vxs status` shows the details
+            and the remedy.
+
       - alert: XenstoreHaDegraded
         expr: vxenstored_problem{problem="ha-degraded"} == 1
         for: 1m

@@ -61,12 +61,13 @@ vxenstored-disable to switch back.
 Summary: etcd replication and high availability for vxenstored
 License: Apache-2.0
 Requires: %{name}%{?_isa} = %{version}-%{release}
+Requires: /usr/bin/git
 Requires: /usr/bin/openssl
 Requires: python3 >= 3.11
 Recommends: etcd
 
 %description replicate
-Mirrors each host's VM list and, optionally, its vxenstored journal to etcd,
+Publishes each host's VM list in etcd and copies its history to other hosts,
 so that the last changes on a failed host can be inspected from any machine.
 It can also serve a highly available store with automatic failover between
 hosts, and keep each disk writable on one host only.
@@ -93,7 +94,7 @@ mkdir -p %{buildroot}%{_libdir}
 mv %{buildroot}%{_prefix}/lib/*/wireshark %{buildroot}%{_libdir}
 tools/packaging/linked-in %{built} %{buildroot}%{_datadir}/doc/vxenstored/linked-in-libraries \
   daemon/vxenstored daemon/vxenstored-history \
-  tools/vxs replication/vxenstored-replicate
+  tools/vxs replication/vxenstored-replicate replication/vxenstored-copy
 %endif
 
 %post
@@ -141,7 +142,7 @@ fi
 %{_prefix}/lib/systemd/system/vxenstored-etcd.service
 %{_prefix}/lib/vxenstored/pool?setup
 %{_mandir}/man8/vxs-pool-setup.8*
-%{_sbindir}/vxenstored-replicate
+%{_sbindir}/vxenstored-{copy,replicate}
 %config(noreplace) %{_sysconfdir}/xen/scripts/block-pool
 %{_prefix}/lib/systemd/system/vxenstored-ha*
 %{_prefix}/lib/systemd/system/vxenstored-replicate*
