@@ -17,6 +17,13 @@ vxs_add_test(hotplug
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/hotplug_test.py
   RUNS vxenstored-replicate)
 
+# The copies of the hosts' histories.
+foreach(case dead_host absent_holder reinstallation size_limit membership memory faults)
+  vxs_add_test(pool_copies_${case}
+    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_copies_test.py Copies.test_${case}
+    RUNS simulated_host vxenstored-copy vxenstored-replicate)
+endforeach()
+
 # Sets the system clock of one process back. vxs_preload_library() would define syscall() too.
 add_library(clock_step SHARED clock_step.cc)
 target_link_libraries(clock_step PRIVATE vxs_flags)

@@ -143,8 +143,8 @@ Scenario pool_scenario() {
       host_with({}),
       {"disk-two-writers", "duplicate-vm", "disk-unlocked", "locks-blocked", "etcd-alarm",
        "pool-check-failed", "pool-host-down", "pool-misconfigured", "lock-mismatch",
-       "migration-unfinished", "certificate-expiring", "ha-degraded", "etcd-degraded", "lock-saved",
-       "etcd-peers-unchecked", "etcd-nearly-full", "etcd-endpoint-conflict"}};
+       "migration-unfinished", "certificate-expiring", "ha-degraded", "copy-stale", "etcd-degraded",
+       "lock-saved", "etcd-peers-unchecked", "etcd-nearly-full", "etcd-endpoint-conflict"}};
   client::PoolStatus& pool = scenario.health.pool.emplace();
   for (const auto& kind : tools::kProblemKinds) {
     if (scenario.problems.contains(std::string(kind.name))) pool.problems.push_back({kind, "", ""});

@@ -267,13 +267,18 @@ class OutputTest(unittest.TestCase):
         etcd += ["--listen-client-urls", url, "--advertise-client-urls", url]
         etcdctl = ["etcdctl", "--endpoints", url]
         with self.background(etcd, stderr=subprocess.DEVNULL):
-            member = [*etcdctl, "put", "/vxs/pool/member/host-a", "address=127.0.0.1"]
+            member = [*etcdctl, "put", "/vxs/pool/member/host-a", f"address=127.0.0.1:{free_port() - 1}"]
             eventually(lambda: subprocess.run(member, capture_output=True).returncode == 0)
             with self.background([REPLICATE, *options, *COMMANDS["mirror"]]):
                 eventually(lambda: any(line.get("state") == "mirroring" for line in
                                        self.vxs("pool", options=options, may_be_empty=True)))
                 self.check_locks(options)
                 self.vxs("status")
+                subprocess.run([*etcdctl, "put", "/vxs/pool/member/host-b", "address=127.0.0.1:1"], check=True)
+                copies = [REPLICATE, *options, "pool", "copies"]
+                subprocess.run([*copies, "--holders", "host-a"], check=True)
+                eventually(lambda: b"absent" in subprocess.run(copies, capture_output=True).stdout)
+                self.vxs("pool", "copies", options=options)
             # This host has no Xen, so add a VM by hand now that the mirror has stopped.
             key = "/vxs/vm/host-a/11111111-2222-3333-4444-555555555555"
             vm = {"domid": 7, "name": "web1", "since": "2026-12-19T23:00:01Z"}
@@ -307,7 +312,7 @@ class OutputTest(unittest.TestCase):
             else:
                 package = "etcd-server, etcd-client" if REPLICATE.exists() else "libgrpc++-dev"
                 print(f"\nSKIP: missing package: {package}", flush=True)
-                expected -= {"pool_store", "pool_vm", "pool_problem", "disk_lock"}
+                expected -= {"pool_store", "pool_vm", "pool_problem", "pool_copy", "disk_lock"}
         self.assertEqual(self.seen, expected)
 
 

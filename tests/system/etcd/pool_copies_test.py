@@ -1,0 +1,252 @@
+#!/usr/bin/python3
+"""The copies of the hosts' histories: who keeps them, who may fetch them, and when they are deleted."""
+
+import contextlib
+import json
+import os
+import shutil
+import signal
+import socket
+import unittest
+
+from simulated_host import MIB, run, wait_until
+from simulated_pool import SimulatedPool, skip_without_etcd
+from wire_client import TIMEOUT
+
+
+def git(repository, *arguments):
+    return run("git", "--git-dir", repository, *arguments, check=False).stdout
+
+
+def copy_of(host, holder):
+    return holder.copies / f"{host.name}.git"
+
+
+def memory_copy_of(host, reader):
+    return reader.run_dir / f".vxenstored/copies/{host.name}.git"
+
+
+def has_value(repository, value):
+    return value in git(repository, "log", "-n", 20, "main")
+
+
+def stores(repository, value):
+    return value in git(repository, "cat-file", "--batch-all-objects", "--unordered", "--batch")
+
+
+def size_of(directory):
+    return int(run("du", "-sb", directory, check=False).stdout.split()[0])
+
+
+def note(host, value, *holders):
+    host.write("/note", value)
+    for holder in holders:
+        wait_until(lambda: has_value(copy_of(host, holder), value), f"{holder.name} has {value}")
+
+
+def copies(member):
+    rows = map(json.loads, member.replicate("pool", "copies", "--json", check=False).stdout.splitlines())
+    return {(row["host"], row["holder"]): row for row in rows}
+
+
+def wait_for_state(host, holder, state):
+    wait_until(lambda: copies(holder).get((host.name, holder.name), {}).get("state") == state,
+               f"the copy of {host.name} on {holder.name} is {state}")
+
+
+def query(member, request):
+    """Returns the service's last packet, whose first letter is 'd' for success (daemon/client/copies.hh)."""
+    with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as service:
+        service.settimeout(TIMEOUT)
+        path = str(member.run_dir / ".vxenstored/copies.socket")
+        wait_until(lambda: service.connect_ex(path) == 0, "the service listens")
+        service.send(request.encode())
+        while (reply := service.recv(1 << 16).decode()).startswith("p"):
+            pass
+        return reply
+
+
+def wait_for_fetch(host, reader, error=None):
+    def has_result():
+        reply = query(reader, "f" + host.name)
+        return error in reply if error else reply == "d"
+    wait_until(has_result, f"a fetch of {host.name} on {reader.name} gives {error or 'a copy'}")
+
+
+def problems(member):
+    lines = map(json.loads, member.replicate("pool", "status", "--json", check=False).stdout.splitlines())
+    return " ".join(line["message"] for line in lines if line.get("problem") == "copy-stale")
+
+
+@contextlib.contextmanager
+def pool_with_holders(count):
+    """The holders are witnesses, which cost less than hosts."""
+    with SimulatedPool() as pool:
+        holders = [pool.add(f"holder-{number}", witness=True, start=False) for number in range(count)]
+        pool.administer("copies", "--enable")
+        for holder in holders:
+            holder.start()
+        yield pool, *holders
+
+
+class Copies(unittest.TestCase):
+    def test_dead_host(self):
+        with SimulatedPool() as pool:
+            a, b = pool.add("host-a"), pool.add("host-b", aged=False)
+            reader = pool.add("reader", aged=False, runs_etcd=False)
+            wait_for_fetch(a, reader, "vxs pool copies --enable")
+            self.assertIn("permission denied", reader.replicate("pool", "copies", "--enable", check=False).stderr)
+            pool.administer("copies", "--enable")
+            note(a, "before-reboot", b)
+            a.cut_power()
+            a.boot()
+            a.start()
+            note(a, "disk-full", b)
+            wait_for_state(a, b, "current")
+            wait_until(lambda: "reader" in query(reader, "saged175"), "a search excludes a host")
+            self.assertNotIn("host-a", query(b, "saged175"))
+            self.assertEqual(problems(reader), "")
+            self.assertFalse(reader.copies.exists())
+            self.assertNotEqual(copy_of(a, b).stat().st_uid, 0)
+
+            a.cut_power()
+            pool.remove("host-a")
+            wait_for_state(a, b, "removed")
+            wait_until(lambda: query(reader, "fhost-a") and copy_of(a, reader).exists(), "the copy is fetched")
+            pool.stop_etcd()
+            b.start()
+            reader.stop()
+            for member in b, reader:
+                self.assertEqual(git(copy_of(a, member), "rev-list", "main"), git(a.history, "rev-list", "main"))
+                self.assertIn("disk-full", member.vxs("--host", "host-a", "log", "-n", 5).stdout)
+                self.assertIn(("host-a", member.name), copies(member))
+
+    def test_absent_holder(self):
+        with pool_with_holders(2) as (pool, present, absent):
+            redacted = pool.add("redacted", runs_etcd=False)
+            deleted, private = (pool.add(name, runs_etcd=False, aged=False) for name in ("deleted", "private"))
+            reader = pool.add("reader", witness=True, runs_etcd=False)
+            redacted.write("/secret", "hunter2")
+            for host in redacted, deleted, private:
+                note(host, "first", present, absent)
+                wait_for_fetch(host, reader)
+            for away in absent, reader:
+                self.assertTrue(stores(copy_of(redacted, away), "hunter2"))
+                away.cut_power()
+
+            redacted.vxs("redact", "--yes", "/secret")
+            note(redacted, "second", present)
+            private.replication["share-history"] = False
+            private.configure()
+            wait_for_state(private, present, "opted-out")
+            for host in redacted, deleted, private:
+                host.cut_power()
+            pool.remove("deleted")
+            pool.administer("copies", "--delete", "deleted")
+            for machine in present, absent, reader:
+                machine.start()
+            for machine in absent, reader, present:
+                wait_until(lambda: has_value(copy_of(redacted, machine), "second")
+                           and not stores(copy_of(redacted, machine), "hunter2"), "the value is redacted")
+                for host in deleted, private:
+                    wait_until(lambda: not copy_of(host, machine).exists(), f"the copy of {host.name} is deleted")
+
+    def test_reinstallation(self):
+        with pool_with_holders(1) as (pool, holder):
+            a = pool.add("host-a", runs_etcd=False)
+            note(a, "old-system", holder)
+            a.cut_power()
+            shutil.rmtree(a.history)
+            a.boot()
+            a.start()
+            note(a, "new-system", holder)
+            wait_for_state(a, holder, "current")
+            newcomer = pool.add("newcomer", witness=True)
+            note(a, "later", newcomer)
+            self.assertTrue(has_value(copy_of(a, newcomer) / "vxenstored/earlier/1", "old-system"))
+
+    def test_size_limit(self):
+        with pool_with_holders(1) as (pool, holder):
+            holder.replication["copies-max-size"] = "64MiB"
+            holder.start()
+            dead, flooded = pool.add("dead", runs_etcd=False), pool.add("flooded", runs_etcd=False, aged=False)
+            note(dead, "last-words", holder)
+            wait_for_state(dead, holder, "current")
+            dead.cut_power()
+            while size_of(flooded.history) < 90 * MIB:
+                for _ in range(2000):
+                    flooded.write("/flood", os.urandom(4000).decode("latin-1"))
+                flooded.sync()
+            note(flooded, "after-the-flood", holder)
+            wait_for_state(flooded, holder, "current")
+            wait_until(lambda: 24 * MIB < size_of(holder.copies) <= 64 * MIB, "the copies fill the limit")
+            self.assertEqual(git(copy_of(dead, holder), "rev-list", "main"), git(dead.history, "rev-list", "main"))
+
+    def test_membership(self):
+        with pool_with_holders(1) as (pool, holder):
+            a, b = (pool.add(name, runs_etcd=False, aged=False) for name in ("host-a", "host-b"))
+            note(a, "shared", holder)
+            note(b, "genuine", holder)
+            wait_for_fetch(a, b)
+            pool.remove("host-b")
+            wait_for_state(b, holder, "removed")
+            wait_for_fetch(a, b, "must be a member")
+            note(a, "confidential", holder)
+            # host-a now answers at the address of a new member.
+            pool.etcdctl("put", "/vxs/pool/member/host-c", f"address={a.address}")
+            wait_until(lambda: "cannot connect" in query(holder, "fhost-c"), "the impostor is refused")
+            self.assertFalse((holder.copies / "host-c.git").exists())
+            self.assertFalse(stores(copy_of(a, b), "confidential"))
+            self.assertIn("not a member", query(holder, "f../history"))
+
+    def test_memory(self):
+        with pool_with_holders(1) as (pool, holder):
+            a, b = (pool.add(name, runs_etcd=False, aged=False) for name in ("host-a", "host-b"))
+            note(a, "on-disk", holder)
+            a.shut_down()
+            a.configure(storage="memory")
+            a.boot()
+            for host in a, b:
+                note(host, "volatile")
+            wait_for_state(a, holder, "in-memory")
+            self.assertFalse(memory_copy_of(a, holder).exists())
+            for host, reader in (a, holder), (a, b), (b, a):
+                wait_for_fetch(host, reader)
+                wait_until(lambda: has_value(memory_copy_of(host, reader), "volatile"), "the copy is current")
+                self.assertFalse(copy_of(host, reader).exists())
+            self.assertEqual(problems(b), "")
+
+    def test_faults(self):
+        with pool_with_holders(4) as (pool, good, no_git, no_space, no_directory):
+            no_git.start(PATH=self.broken_git(no_git))
+            no_space.configure(max_size="1000TiB")
+            no_space.history.mkdir()
+            no_space.start()
+            no_directory.copies.write_text("")
+            a, hung, blocked = (pool.add(name, runs_etcd=False, aged=False, start=name != "blocked")
+                                for name in ("host-a", "hung", "blocked"))
+            with socket.create_server((blocked.address, 2391)):
+                blocked.boot()
+                blocked.start()
+                note(hung, "first", good)
+                hung.services["mirror"].send_signal(signal.SIGSTOP)
+                note(a, "unaffected", good)
+                for text in ("host-a's history on holder-1 is missing", "holder-2 has no space",
+                             "host-a's history on holder-3 is missing", "blocked's history on holder-0 is missing"):
+                    wait_until(lambda: text in problems(a), f"the status contains '{text}'")
+                self.assertNotIn("host-a's history on holder-0", problems(a))
+                wait_until(lambda: "history service fails" in blocked.vxs("status", "--json", check=False).stdout,
+                           "the port is reported")
+                self.assertIn('vxenstored_problem{problem="copy-stale"} 1', blocked.vxs("metrics").stdout)
+            no_directory.copies.unlink()
+            note(blocked, "recovered", good, no_directory)
+
+    @staticmethod
+    def broken_git(machine):
+        (machine.dir / "git").symlink_to(shutil.which("false"))
+        return f"{machine.dir}:{os.environ['PATH']}"
+
+
+if __name__ == "__main__":
+    skip_without_etcd()
+    unittest.main()

@@ -1,0 +1,63 @@
+#include <gtest/gtest.h>
+
+#include <random>
+
+#include "replication/holder/allowance.hh"
+#include "replication/holder/inventory.hh"
+
+namespace vxs::replication {
+namespace {
+
+constexpr std::uint64_t kCopyMiB = 1 << 20;
+
+TEST(CopyAllowance, FloodingHostCannotEvictASmallerCopy) {
+  const CopySpace space{.copies = {{"dead", {100 * kCopyMiB, 100 * kCopyMiB}},
+                                   {"flood", {900 * kCopyMiB, ~std::uint64_t{0}}}},
+                        .limit = 1000 * kCopyMiB,
+                        .free_bytes = ~std::uint64_t{0}};
+  EXPECT_GE(space.allowance("dead"), 100 * kCopyMiB);
+  EXPECT_GT(space.allowance("flood"), 800 * kCopyMiB);
+  EXPECT_LT(space.allowance("flood"), 900 * kCopyMiB);
+}
+
+TEST(CopyAllowance, FullDiskStopsGrowthButKeepsTheLastChanges) {
+  const CopySpace space{
+      .copies = {{"large", {500 * kCopyMiB, 500 * kCopyMiB}}, {"small", {kCopyMiB, kCopyMiB}}},
+      .reserved_bytes = 2000 * kCopyMiB};
+  EXPECT_EQ(space.allowance("large"), kProtectedCopyBytes);
+  EXPECT_EQ(space.allowance("small"), kCopyMiB);
+  EXPECT_EQ(space.allowance("new"), 0U);
+}
+
+TEST(CopyAllowance, CopiesSettleWithinTheLimitAndTheReserve) {
+  for (unsigned seed = 0; seed < 200; ++seed) {
+    std::mt19937_64 random(seed);
+    CopySpace space{.limit = (64 + random() % 4000) * kCopyMiB, .reserved_bytes = 3000 * kCopyMiB};
+    const std::uint64_t disk = (3500 + random() % 4000) * kCopyMiB;
+    std::uint64_t used = 0;
+    for (int round = 0; round < 15; ++round) {
+      if (round < 10) space.copies[std::to_string(round)].wanted_bytes = kCopyMiB << random() % 13;
+      for (auto& [host, copy] : space.copies) {
+        space.free_bytes = disk - used;
+        const std::uint64_t bytes = std::min(copy.wanted_bytes, space.allowance(host));
+        ASSERT_TRUE(round < 13 || (bytes == copy.bytes && bytes != 0)) << seed;
+        used += bytes - std::exchange(copy.bytes, bytes);
+        ASSERT_LE(used, std::min(space.limit, disk - space.reserved_bytes)) << seed;
+      }
+    }
+  }
+}
+
+TEST(CopyInventory, RejectsHostileEntries) {
+  const CopyEntry copy{
+      .offer = {.state = {.stamp = "a1", .age_us = 5}}, .seq = 7, .error = "x seq=1"};
+  const std::string text = format_inventory({{"host-a", copy}});
+  EXPECT_EQ(format_inventory(parse_inventory(text).value()), text);
+  EXPECT_FALSE(parse_inventory(format_inventory({{"../vxenstored/history", copy}})));
+  EXPECT_FALSE(parse_inventory(format_inventory({{"a", {.error = "\x1b[2J"}}})));
+  EXPECT_FALSE(parse_inventory(format_inventory({{"a", {.generation = ~CopyGeneration{0}}}})));
+  EXPECT_FALSE(parse_offer("sharing=future stamp=a1 age-us=5"));
+}
+
+}  // namespace
+}  // namespace vxs::replication
