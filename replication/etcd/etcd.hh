@@ -66,6 +66,7 @@ struct CommitResult {
   std::int64_t revision = 0;  ///< for kCommitted: the revision of the transaction
   std::string error{};        ///< for kUnknown: the error from etcd or the network
   std::uint64_t cluster = 0;  ///< for kCommitted: the ID of the cluster
+  int error_code = 0;         ///< for kUnknown: see Etcd
 };
 
 /// etcd's default limit on the operations in one transaction, and separately on its comparisons. A
@@ -112,7 +113,15 @@ struct EtcdHealth {
   PeerLinks peer_links{};     ///< from the members on this machine to the others that are running
 };
 
-/// A connection to an etcd cluster. All calls block. Errors are messages for the user.
+/// The clusters that a host can reach.
+struct ClusterSurvey {
+  std::optional<Error> conflict{};         ///< set if there are several
+  std::vector<std::string> unused_urls{};  ///< one URL of each cluster that the client does not use
+};
+
+/// A connection to an etcd cluster. All calls block. Errors are messages for the user. The
+/// Error::code of a failed call is ECONNREFUSED, ETIMEDOUT, EHOSTDOWN (the member cannot serve),
+/// EACCES, ENOSPC (the database is full) or 0.
 class Etcd {
  public:
   virtual ~Etcd() = default;
@@ -134,6 +143,11 @@ class Etcd {
   /// Contacts every member, which can take seconds. Needs no quorum and no root role. Fails if no
   /// endpoint can be used.
   [[nodiscard]] virtual Result<EtcdHealth> health() = 0;
+  /// Compares the clusters at the endpoints and at `other_urls`, which serve no other call. Needs
+  /// no quorum. Waits for a silent server only once, for a second or so.
+  [[nodiscard]] virtual ClusterSurvey survey(const std::vector<std::string>& /*other_urls*/) {
+    return {};
+  }
 };
 
 /// Returns the smallest key that sorts after all keys starting with `prefix`.
