@@ -4,7 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <filesystem>
+#include <array>
 
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/directories.hh"
@@ -235,19 +235,16 @@ Result<Upstream> CopyService::serve_fetch(std::string_view name, bool is_for_mem
 }
 
 Result<std::string> CopyService::search_copies(const std::string& vm) {
-  std::vector<std::string> repositories;
-  for (const auto& [host, copy] : copies_.inventory()) {
-    if (copy.is_complete && !copy.is_stale && copy.error.empty() &&
-        copy.offer.sharing == Sharing::kShared)
-      repositories.push_back(paths_.copy(host, false));
-  }
-  if (repositories.empty()) return "";
-  // The caller waits for five seconds. Without a result, it has to fetch every history.
-  const auto without_vm =
-      run_worker(CopyWorker::search(repositories, vm), stop_.get_token(), std::chrono::seconds(4));
+  // The caller waits for five seconds, and fetches the histories that were not searched.
+  const Clock::time_point deadline = Clock::now() + std::chrono::seconds(3);
   std::string hosts;
-  for (const std::string& repository : without_vm.value_or(std::vector<std::string>()))
-    hosts += std::filesystem::path(repository).stem().string() + '\n';
+  for (const auto& [host, copy] : copies_.inventory()) {
+    if (!copy.is_complete || copy.is_stale || !copy.error.empty() || Clock::now() > deadline)
+      continue;
+    const auto lines = run_worker(CopyWorker::search(paths_.copy(host, false), vm),
+                                  stop_.get_token(), std::chrono::seconds(1));
+    if (lines && std::ranges::count(*lines, "absent") != 0) hosts += host + '\n';
+  }
   return hosts;
 }
 
