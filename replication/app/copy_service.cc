@@ -4,12 +4,14 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <filesystem>
+#include <array>
 
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/directories.hh"
 #include "replication/holder/copy_files.hh"
+#include "store/base/numbers.hh"
 #include "store/base/text.hh"
+#include "store/history/format/copy_record.hh"
 
 namespace vxs::replication {
 namespace {
@@ -209,13 +211,14 @@ Result<Upstream> CopyService::serve(std::string_view request) {
   if (is_busy) return rejected(options_.name + " is serving too many other fetches", "try again");
   if (verb == kSearchRequest) return search_copies(std::string(request)).and_then(text_reply);
   if (verb != kFetchRequest && verb != kViewRequest) return invalid("unknown request");
-  Upstream worker = VXS_TRY(serve_fetch(std::string(request), verb == kViewRequest));
+  Upstream worker = VXS_TRY(serve_fetch(request, verb == kViewRequest));
   worker.carrier = std::make_shared<std::array<std::shared_ptr<void>, 2>>(
       std::array{std::move(slot), std::move(worker.carrier)});
   return worker;
 }
 
-Result<Upstream> CopyService::serve_fetch(const std::string& host, bool is_for_memory) {
+Result<Upstream> CopyService::serve_fetch(std::string_view name, bool is_for_memory) {
+  const std::string host(consume_until(name, '~'));
   if (host == options_.name) {
     const auto [offer, repository] = own_.describe(get(&State::config));
     if (offer.state.stamp.empty() || (offer.sharing == Sharing::kInMemory && !is_for_memory))
@@ -223,24 +226,25 @@ Result<Upstream> CopyService::serve_fetch(const std::string& host, bool is_for_m
     return serve_repository(repository, offer.state);
   }
   if (!copies_.inventory()[host].exists()) return not_found(options_.name + " has no such copy");
-  const SourceState state = VXS_TRY(copy_state(paths_.copy(host, false), paths_.in_memory()));
-  return serve_repository(paths_.copy(host, false), state);
+  std::vector<std::string> histories = store::earlier_copies(paths_.copy(host, false));
+  histories.insert(histories.begin(), paths_.copy(host, false));
+  const auto number = parse_integer<std::size_t>(name).value_or(0);
+  if (number >= histories.size()) return not_found(options_.name + " has no such copy");
+  const SourceState state = VXS_TRY(copy_state(histories[number], paths_.in_memory()));
+  return serve_repository(histories[number], state);
 }
 
 Result<std::string> CopyService::search_copies(const std::string& vm) {
-  std::vector<std::string> repositories;
-  for (const auto& [host, copy] : copies_.inventory()) {
-    if (copy.is_complete && !copy.is_stale && copy.error.empty() &&
-        copy.offer.sharing == Sharing::kShared)
-      repositories.push_back(paths_.copy(host, false));
-  }
-  if (repositories.empty()) return "";
-  // The caller waits for five seconds. Without a result, it has to fetch every history.
-  const auto without_vm =
-      run_worker(CopyWorker::search(repositories, vm), stop_.get_token(), std::chrono::seconds(4));
+  // The caller waits for five seconds, and fetches the histories that were not searched.
+  const Clock::time_point deadline = Clock::now() + std::chrono::seconds(3);
   std::string hosts;
-  for (const std::string& repository : without_vm.value_or(std::vector<std::string>()))
-    hosts += std::filesystem::path(repository).stem().string() + '\n';
+  for (const auto& [host, copy] : copies_.inventory()) {
+    if (!copy.is_complete || copy.is_stale || !copy.error.empty() || Clock::now() > deadline)
+      continue;
+    const auto lines = run_worker(CopyWorker::search(paths_.copy(host, false), vm),
+                                  stop_.get_token(), std::chrono::seconds(1));
+    if (lines && std::ranges::count(*lines, "absent") != 0) hosts += host + '\n';
+  }
   return hosts;
 }
 
