@@ -135,15 +135,16 @@ int list_copies(Context& context, bool json) {
   const auto survey = survey_copies(context.etcd, context.options);
   if (!survey) {
     list_local_copies(context.options, json);
-    return report_failure("cannot list the copies on other machines: ", survey.error());
+    return context.report_failure("cannot list the copies on other machines: ", survey.error());
   }
-  if (survey->policy.holders.empty()) return report_error(kExitRefused, no_holders_error().value());
+  if (survey->policy.holders.empty())
+    return context.report_error(kExitRefused, no_holders_error().value());
   int status = kExitOk;
   std::map<std::pair<std::string, std::string>, CopyEntry> rows;
   for (const auto& [holder, inventory] : survey->inventories) {
     if (!inventory)
-      status =
-          report_failure(fmt::format("cannot list the copies on {}: ", holder), inventory.error());
+      status = context.report_failure(fmt::format("cannot list the copies on {}: ", holder),
+                                      inventory.error());
     for (const auto& [host, copy] : inventory.value_or(Inventory())) rows[{host, holder}] = copy;
   }
   print_copies_header(json);
@@ -159,11 +160,12 @@ int list_copies(Context& context, bool json) {
 int run(Context& context, const CopiesOptions& options) {
   if (!options.deleted_host.empty()) {
     const auto deleted = delete_copies(context, options.deleted_host);
-    return deleted ? kExitOk : report_failure("cannot delete the copies: ", deleted.error());
+    return deleted ? kExitOk
+                   : context.report_failure("cannot delete the copies: ", deleted.error());
   }
   if (!options.enable && options.holders.empty()) return list_copies(context, options.json);
   const auto changed = change_holders(context, options.holders);
-  return changed ? kExitOk : report_failure("cannot select the holders: ", changed.error());
+  return changed ? kExitOk : context.report_failure("cannot select the holders: ", changed.error());
 }
 
 }  // namespace vxs::replication
