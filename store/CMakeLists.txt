@@ -112,6 +112,7 @@ vxs_library(vxs_history
     history/format/age_clock.cc
     history/format/change_description.cc
     history/format/commit_message.cc
+    history/format/copy_record.cc
     history/format/credential_names.cc
     history/format/damage_report.cc
     history/format/domain_file.cc

@@ -20,16 +20,21 @@ inline constexpr std::string_view kEarlierCopiesDirectory = "vxenstored/earlier"
 struct CopyRecord {
   /// The copy lacks no change before this time, apart from its missing periods. 0 if it is empty.
   std::int64_t current_us = 0;
-  std::int64_t updated_us = 0;        ///< When a worker last wrote this record.
-  std::int64_t maintained_us = 0;     ///< When a worker last maintained the copy.
-  std::uint64_t seq = 0;              ///< The newest record; 0 if nothing is fetched or left.
-  std::uint64_t bytes = 0;            ///< The disk usage, including the earlier copies.
-  std::uint64_t wanted_bytes = 0;     ///< The allowance with which nothing would be left out.
-  std::uint64_t max_bytes = 0;        ///< The allowance of the last worker.
-  std::int64_t max_age_seconds = 0;   ///< Of the original; 0 means unlimited.
-  bool is_complete = false;           ///< The last fetch left no work for another one.
-  std::vector<std::string> stamps{};  ///< The states of sources that have nothing more to offer.
+  std::int64_t updated_us = 0;       ///< When a worker last wrote this record.
+  std::int64_t maintained_us = 0;    ///< When a worker last maintained the copy.
+  std::int64_t skew_us = 0;          ///< How far the clock of the original's host is ahead.
+  std::uint64_t seq = 0;             ///< The newest record; 0 if nothing is fetched or left.
+  std::uint64_t bytes = 0;           ///< The disk usage, including the earlier copies.
+  std::uint64_t wanted_bytes = 0;    ///< The allowance with which nothing would be left out.
+  std::uint64_t max_bytes = 0;       ///< The allowance of the last worker.
+  std::int64_t max_age_seconds = 0;  ///< Of the original; 0 means unlimited.
+  bool is_complete = false;          ///< The last fetch left no work for another one.
+  /// The states of sources that have nothing more to offer. A leading "-" marks one whose age does
+  /// not apply to this copy.
+  std::vector<std::string> stamps{};
 
+  /// `current_us` on the clock that dates the commits.
+  [[nodiscard]] std::int64_t source_current_us() const noexcept { return current_us + skew_us; }
   [[nodiscard]] std::string format() const;
 };
 

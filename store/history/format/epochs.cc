@@ -5,6 +5,7 @@
 
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
+#include "store/history/format/list_text.hh"
 #include "store/history/git/repository_files.hh"
 
 namespace vxs::store {
@@ -89,25 +90,28 @@ EpochFile parse_epoch_file(std::string_view name) noexcept {
   return epoch && id ? EpochFile{*epoch, *id} : EpochFile{};
 }
 
+std::vector<Epoch> parse_epochs(std::string_view text) {
+  std::vector<Epoch> epochs;
+  for (const std::string_view line : split_lines(text)) {
+    auto epoch = parse_epoch(line);
+    if (!epoch) return {};
+    // The clock may have been behind, but no epoch is older than its predecessor.
+    if (epoch->has_estimated_dates && !epoch->dates.empty() && !epochs.empty())
+      epoch->dates.add(epoch->dates.newest_us, epochs.back().dates.last_recorded_us);
+    epochs.push_back(*epoch);
+  }
+  return epochs;
+}
+
 Result<std::vector<Epoch>> read_epochs(RepositoryFiles& files) {
   for (const std::string_view file : kEpochListFiles) {
     const auto text = VXS_TRY(files.read_verified_state(file));
-    const auto lines = split_lines(text);
-    std::vector<Epoch> epochs;
-    for (const std::string_view line : lines) {
-      auto epoch = parse_epoch(line);
-      if (!epoch) break;
-      // The clock may have been behind, but no epoch is older than its predecessor.
-      if (epoch->has_estimated_dates && !epoch->dates.empty() && !epochs.empty())
-        epoch->dates.add(epoch->dates.newest_us, epochs.back().dates.last_recorded_us);
-      epochs.push_back(*epoch);
-    }
-    if (!epochs.empty() && epochs.size() == lines.size()) return epochs;
+    if (auto epochs = parse_epochs(text); !epochs.empty()) return epochs;
   }
   return std::vector<Epoch>();
 }
 
-Result<void> write_epochs(RepositoryFiles& files, std::span<const Epoch> epochs) {
+std::string format_epochs(std::span<const Epoch> epochs) {
   std::string text;
   for (const Epoch& epoch : epochs) {
     text += fmt::format("{} {} {:d} {:d} {} {} {} {} {} {}\n", epoch.number, epoch.tree_bytes,
@@ -115,6 +119,11 @@ Result<void> write_epochs(RepositoryFiles& files, std::span<const Epoch> epochs)
                         format_boundary(epoch.end), epoch.dates.oldest_us, epoch.dates.newest_us,
                         epoch.dates.first_recorded_us, epoch.dates.last_recorded_us);
   }
+  return text;
+}
+
+Result<void> write_epochs(RepositoryFiles& files, std::span<const Epoch> epochs) {
+  const std::string text = format_epochs(epochs);
   for (const std::string_view file : kEpochListFiles) {
     if (files.read_verified_state(file) != text) VXS_TRY(files.write_state(file, text));
   }

@@ -8,6 +8,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
+#include "store/history/format/list_text.hh"
 #include "store/history/git/repository_files.hh"
 
 namespace vxs::store {
@@ -80,9 +81,8 @@ void add_missing_period(std::vector<MissingPeriod>& periods, MissingPeriod perio
   periods = std::move(kept);
 }
 
-std::vector<MissingPeriod> read_missing_periods(RepositoryFiles& files) {
+std::vector<MissingPeriod> parse_missing_periods(std::string_view text) {
   std::vector<MissingPeriod> periods;
-  const std::string text = files.read_state(kMissingFile).value_or("");
   for (std::string_view line : split_lines(text)) {
     if (periods.size() == kMaxMissingLines) break;
     periods.push_back({parse_loss_cause(consume_until(line, ' ')), consume_seq_word(line),
@@ -91,6 +91,11 @@ std::vector<MissingPeriod> read_missing_periods(RepositoryFiles& files) {
     if (MissingPeriod& period = periods.back(); removes_epochs(period.cause))
       period.earliest_us = std::exchange(period.recorded_us, 0);
   }
+  return periods;
+}
+
+std::vector<MissingPeriod> read_missing_periods(RepositoryFiles& files) {
+  auto periods = parse_missing_periods(files.read_state(kMissingFile).value_or(""));
   for (const Epoch& epoch : read_epochs(files).value_or(std::vector<Epoch>())) {
     if (epoch.is_set_aside)
       add_missing_period(periods, MissingPeriod::of(epoch, LossCause::kDamage));
@@ -111,6 +116,10 @@ Result<void> record_missing_periods(RepositoryFiles& files, std::span<const Miss
   VXS_TRY(files.read_state(kMissingFile));  // A read error must not discard the entries.
   std::vector<MissingPeriod> periods = read_missing_periods(files);
   for (const MissingPeriod& period : added) add_missing_period(periods, period);
+  return write_missing_periods(files, periods);
+}
+
+std::string format_missing_periods(std::span<const MissingPeriod> periods) {
   std::string text;
   for (const MissingPeriod& period : periods) {
     text += fmt::format("{} {} {} {} {} {}{}\n", loss_info(period.cause).name, period.first,
@@ -118,7 +127,13 @@ Result<void> record_missing_periods(RepositoryFiles& files, std::span<const Miss
                         removes_epochs(period.cause) ? period.earliest_us : period.recorded_us,
                         period.boot_id.empty() ? "" : ' ' + period.boot_id);
   }
-  VXS_TRY(files.write_state(kMissingFile, text));
+  return text;
+}
+
+Result<void> write_missing_periods(RepositoryFiles& files, std::span<const MissingPeriod> periods) {
+  const std::string text = format_missing_periods(periods);
+  if (files.read_verified_state(kMissingFile) != text)
+    VXS_TRY(files.write_state(kMissingFile, text));
   return files.remove(fmt::format("vxenstored/{}", kLastGapFile));
 }
 

@@ -6,9 +6,11 @@
 
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
+#include "store/base/text.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/damage_report.hh"
+#include "store/history/format/list_text.hh"
 #include "store/history/format/trailer.hh"
 #include "store/history/git/pack_file.hh"
 #include "store/history/git/tree_copy.hh"
@@ -19,6 +21,8 @@ namespace {
 
 /// Bounds the search for the root of an adopted history, during which the daemon sees no progress.
 constexpr std::size_t kMaxCommitsToRoot = 200'000;
+/// During replace(): the old head of `main`, and the new list, whose last epoch ends at the heads.
+constexpr std::string_view kNextEpochsFile = "next-epochs";
 
 std::int64_t commit_time_us(const ParsedCommit& commit) noexcept {
   return time_trailer(commit.message).value_or(commit.author_time * kSecondUs);
@@ -37,6 +41,7 @@ Result<ObjectId> read_intact_ref(RepositoryFiles& files, const std::string& name
 }  // namespace
 
 Result<void> EpochSet::open() {
+  VXS_TRY(resume_replacement());
   epochs_ = VXS_TRY(read_epochs(files_));
   if (epochs_.empty() || VXS_TRY(needs_adoption())) VXS_TRY(adopt());
   if (current().has_estimated_dates) VXS_TRY(extend_dates_to_heads());
@@ -305,22 +310,85 @@ Result<void> EpochSet::apply() {
   return match_list();
 }
 
-Result<void> EpochSet::match_list() {
+Result<void> EpochSet::replace(std::vector<Epoch> epochs, const RecordedHead& head) {
+  // Heads that are outside the current epoch would look like damage.
+  if (epochs.back().number != current().number ||
+      epochs.back().start.heads != current().start.heads ||
+      epochs.back().is_adopted != current().is_adopted) {
+    const ObjectId old = VXS_TRY(read_intact_ref(files_, RepositoryFiles::kMain));
+    epochs.back().end = {.seq = head.seq, .heads = head.heads};
+    VXS_TRY(files_.write_state(kNextEpochsFile, old.hex() + '\n' + format_epochs(epochs)));
+  }
+  epochs_ = std::move(epochs);
+  epochs_.back().end = {};
+  VXS_TRY(move_heads(head));
+  return match_list();
+}
+
+Result<void> EpochSet::resume_replacement() {
+  const std::string text = VXS_TRY(files_.read_verified_state(kNextEpochsFile));
+  std::string_view rest = text;
+  const auto old = ObjectId::from_hex(consume_until(rest, '\n'));
+  epochs_ = parse_epochs(rest);
+  if (epochs_.empty()) return {};
+  const EpochBoundary end = std::exchange(epochs_.back().end, {});
+  const ObjectId main = VXS_TRY(read_intact_ref(files_, RepositoryFiles::kMain));
+  if (main == old || main == end.heads[kMainBranch]) return move_heads({end.heads, end.seq});
+  // Version 0.3.0 has continued the history.
+  return files_.remove(fmt::format("vxenstored/{}", kNextEpochsFile));
+}
+
+Result<void> EpochSet::move_heads(const RecordedHead& head) {
   Refs refs;
-  std::set<ObjectId> shallow;
+  auto shallow = VXS_TRY(find_boundaries(refs));
+  auto old_shallow = VXS_TRY(files_.read_shallow());
+  shallow.merge(old_shallow);
+  VXS_TRY(files_.write_shallow(shallow));
+  const auto recorded = VXS_TRY(read_recorded_heads(files_));
+  if (recorded.empty() || recorded[0].format() != head.format())
+    VXS_TRY(files_.write_state("last-seq", head.format()));
+  for (const BranchIndex branch : kBranches) {
+    const std::string name = branch_ref(branch);
+    const ObjectId& id = head.heads[branch];
+    if (files_.read_ref(name) != id)
+      VXS_TRY(id.is_null() ? files_.remove_ref(name) : files_.write_ref(name, id));
+  }
+  VXS_TRY(save_list());
+  const std::string next = fmt::format("{}/vxenstored/{}", files_.path(), kNextEpochsFile);
+  if (!files_.env().exists(next)) return {};
+  VXS_TRY(files_.env().remove_file(next));
+  return files_.sync_directory(files_.path() + "/vxenstored");
+}
+
+Result<std::set<ObjectId>> EpochSet::find_boundaries(Refs& refs) {
+  std::set<ObjectId> shallow, adopted;
+  const auto has_parent = [this](const ObjectId& id) {
+    std::string text;
+    const auto commit = objects_.read_commit(id, text);
+    return commit && !commit->parents.empty() && objects_.read_commit(commit->parents[0], text);
+  };
   Epoch previous;
   for (const Epoch& epoch : epochs_) {
     if (epoch.is_set_aside) continue;
-    if (epoch.is_adopted) shallow = VXS_TRY(files_.read_shallow());
+    if (epoch.is_adopted) adopted = VXS_TRY(files_.read_shallow());
     for (const BranchIndex branch : kBranches) {
       const ObjectId& start = epoch.start.heads[branch];
       const ObjectId& end = previous.end.heads[branch];
+      // A copy fills its holes.
+      if (start == end && adopted.contains(start) && has_parent(start)) adopted.erase(start);
       if (start == end) continue;
       if (!start.is_null()) shallow.insert(start);
       if (!end.is_null()) refs[epoch_ref_prefix(branch) + std::to_string(previous.number)] = end;
     }
     previous = epoch;
   }
+  shallow.merge(adopted);
+  return shallow;
+}
+
+Result<void> EpochSet::match_list() {
+  Refs refs;
+  const auto shallow = VXS_TRY(find_boundaries(refs));
   VXS_TRY(update_refs(refs));
   // A commit-graph would contradict the boundary.
   if (files_.read_shallow() != shallow) VXS_TRY(files_.remove_object_caches());
@@ -343,7 +411,8 @@ Result<void> EpochSet::update_refs(const Refs& epoch_refs) {
     const ObjectId id = VXS_TRY(read_intact_ref(files_, name));
     const EpochNumber epoch = VXS_TRY(find(id));
     // An adopted epoch can contain holes, and thus the refs of earlier epochs.
-    if (epoch != 0 && (!is_epoch_ref || owner(epoch)->is_adopted)) continue;
+    if (epoch != 0 && (!is_epoch_ref || (owner(epoch)->is_adopted && epoch_of_ref(name) < epoch)))
+      continue;
     VXS_TRY(files_.remove_ref(name));
     if (!is_epoch_ref) {
       warnings_.push_back("history: removed " + protocol::escaped(name) +

@@ -19,6 +19,7 @@
 #include "store/history/format/age_clock.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/format/missing_periods.hh"
+#include "store/history/format/newest_seq.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/retention/pack_compactor.hh"
@@ -87,6 +88,10 @@ class EpochSet {
   /// Like drop() with kDamage, but keeps their packs in kDamagedDirectory until they are dropped.
   [[nodiscard]] Result<void> set_aside(const std::set<EpochNumber>& numbers);
 
+  /// Gives a copy another list and other heads, and deletes the packs of all other epochs. After a
+  /// crash, open() finds either state. REQUIRES: the objects are published.
+  [[nodiscard]] Result<void> replace(std::vector<Epoch> epochs, const RecordedHead& head);
+
  private:
   using Refs = std::map<std::string, ObjectId>;
 
@@ -103,6 +108,10 @@ class EpochSet {
   Result<void> extend_dates_to_heads();
   Result<void> save_list();
 
+  Result<void> resume_replacement();
+  Result<void> move_heads(const RecordedHead& head);
+  /// Returns the contents of `shallow` that the list implies, and adds the epochs' refs to `refs`.
+  Result<std::set<ObjectId>> find_boundaries(Refs& refs);
   /// Saves the list, and makes the repository match it.
   Result<void> apply();
   Result<void> match_list();
