@@ -1,5 +1,6 @@
 vxs_library(vxs_replication
   SOURCES
+    copies/copies.cc
     etcd/discovery.cc
     pool/members.cc
     journal/journal_chunks.cc
@@ -39,7 +40,22 @@ vxs_library(vxs_replication
     health/lock_checks.cc
     health/pool_checks.cc
     health/pool_snapshot.cc
-  LINK vxs_client_query vxs_journal)
+  LINK vxs_client_query vxs_history)
+
+vxs_executable(vxenstored-copy
+  SOURCES
+    copies/worker/channel.cc
+    copies/worker/copy.cc
+    copies/worker/epoch_view.cc
+    copies/worker/fetch.cc
+    copies/worker/limits.cc
+    copies/worker/main.cc
+    copies/worker/manifest.cc
+    copies/worker/reconcile.cc
+    copies/worker/server.cc
+    copies/worker/slices.cc
+    copies/worker/source.cc
+  LINK vxs_history_writer vxs_runtime)
 
 # The etcd client and the program need gRPC.
 if(NOT gRPC_FOUND)
@@ -89,6 +105,7 @@ vxs_executable(vxenstored-replicate
     app/usage.cc
     app/vm_publisher.cc
   LINK vxs_replication_grpc)
+add_dependencies(vxenstored-replicate vxenstored-copy)
 set_target_properties(vxenstored-replicate PROPERTIES VXS_USES_GRPC ON)
 
 # In a build tree, vxenstored-replicate finds the set-up program in its own directory.

@@ -27,6 +27,7 @@ struct [[gnu::packed]] PathRule {
   std::int32_t fd;
 };
 
+constexpr std::uint64_t kExecute = 1U << 0U;
 constexpr std::uint64_t kWriteFile = 1U << 1U;
 constexpr std::uint64_t kReadFile = 1U << 2U;
 constexpr std::uint64_t kReadDirectory = 1U << 3U;
@@ -34,6 +35,7 @@ constexpr std::uint64_t kRemoveDirectory = 1U << 4U;
 constexpr std::uint64_t kRemoveFile = 1U << 5U;
 constexpr std::uint64_t kMakeDirectory = 1U << 7U;
 constexpr std::uint64_t kMakeFile = 1U << 8U;
+constexpr std::uint64_t kMakeSymlink = 1U << 12U;
 constexpr std::uint64_t kReparent = 1U << 13U;
 constexpr std::uint64_t kTruncate = 1U << 14U;
 constexpr std::uint64_t kDeviceIoctl = 1U << 15U;
@@ -54,7 +56,9 @@ RulesetAttributes restrictions_of(long version) {
 std::uint64_t rights_of(Access access) {
   constexpr std::uint64_t kModify = kWriteFile | kTruncate | kMakeFile | kRemoveFile |
                                     kMakeDirectory | kRemoveDirectory | kReparent;
-  return kReadFile | kReadDirectory | (access == Access::kOwn ? kModify : 0);
+  return kReadFile | kReadDirectory | (access == Access::kOwn ? kModify : 0) |
+         (access == Access::kRun ? kExecute : 0) |
+         (access == Access::kLink ? kModify | kMakeSymlink : 0);
 }
 
 }  // namespace

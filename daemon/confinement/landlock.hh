@@ -10,6 +10,8 @@ namespace vxs::confinement {
 enum class Access : std::uint8_t {
   kRead,  ///< Read files and list directories.
   kOwn,   ///< Also write, create, remove and move files and directories.
+  kRun,   ///< Like kRead, and execute programs.
+  kLink,  ///< Like kOwn, and create symbolic links.
 };
 
 /// Access to one file, or to everything below a directory.

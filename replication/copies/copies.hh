@@ -62,8 +62,8 @@ class HistoryAgeMeter {
                                              const std::string& run_directory);
 
 struct CopyOptions {
-  /// An absolute path. The caller creates the directory, for an owner other than root who can reach
-  /// it. The worker writes only there and in $TMPDIR. Removing the directory deletes the copy.
+  /// Its parent must exist. Removing the directory deletes the copy. If it belongs to root, a
+  /// worker gives it to vxenstored-history, or else to nobody.
   std::string repository;
   std::string run_directory{};  ///< See store::confirm_copy().
   std::string host{};           ///< For the repository's description.
@@ -71,6 +71,9 @@ struct CopyOptions {
   /// For the HA store: discards the commits that the source does not have, instead of keeping an
   /// earlier copy. A history that has nothing in common with the source is still kept.
   bool converges = false;
+  /// Makes follow() fail, and change nothing, if the source is behind the copy or has a gap where
+  /// the copy has records.
+  bool keeps_records = false;
   /// follow() fetches the newest changes, and then older ones until this time is over. If work
   /// remains, it succeeds and check_copy() stays true. 0 means unlimited.
   std::chrono::milliseconds turn{3000};
@@ -99,8 +102,12 @@ class CopyWorker {
   /// contributes its deletions and any newer changes, and never brings back a deleted epoch.
   [[nodiscard]] static Result<CopyWorker> follow(const CopyOptions& options, Descriptor stream);
   /// Applies max-age and the allowance, looks for damage, and saves the copy's age on disk. Also
-  /// call it once when a source becomes unreachable.
+  /// call it once when a source becomes unreachable. Only follow() can shrink the newest epoch.
   [[nodiscard]] static Result<CopyWorker> maintain(const CopyOptions& options);
+  /// finish() returns {"absent"} if no VM in the copy or its earlier copies has had this name or
+  /// UUID.
+  [[nodiscard]] static Result<CopyWorker> search(const std::string& repository,
+                                                 const std::string& vm);
 
   CopyWorker(CopyWorker&&) noexcept = default;
   CopyWorker& operator=(CopyWorker&&) noexcept = default;

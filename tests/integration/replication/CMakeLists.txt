@@ -8,3 +8,14 @@ vxs_test(replication_integration_test
   LABELS sanitize_long
   SANITIZERS_SKIP Simulation.*)
 vxs_optimise(replication_integration_test)
+
+# It finds vxenstored-copy in its own directory.
+vxs_test_program(copy-driver SOURCES copy_driver.cc LINK vxs_replication)
+set_target_properties(copy-driver PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/replication)
+add_dependencies(copy-driver vxenstored-copy)
+foreach(suite Following Holders Limits Faults Random)
+  string(TOLOWER ${suite} name)
+  vxs_add_test(follow_${name}
+    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/follow_test.py ${suite}
+    RUNS copy-driver simulated_host)
+endforeach()

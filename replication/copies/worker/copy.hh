@@ -1,0 +1,99 @@
+// A copy on disk, and everything that a worker does to it without a source.
+#pragma once
+
+#include <chrono>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "replication/copies/worker/manifest.hh"
+#include "store/history/format/copy_record.hh"
+#include "store/history/retention/epoch_set.hh"
+
+namespace vxs::store::copies {
+
+using Removals = std::map<EpochNumber, LossCause>;
+using Deadline = std::chrono::steady_clock::time_point;
+
+/// Each method leaves a valid history, also if the process is killed in it. Error: kIo.
+class Copy {
+ public:
+  /// Messages for the log are appended to `log`.
+  Copy(Env& env, const std::string& path, std::vector<std::string>& log)
+      : files_(env, path, true), log_(log) {}
+  Copy(const Copy&) = delete;
+  Copy& operator=(const Copy&) = delete;
+
+  /// Creates the repository if necessary. Verifies the epochs whose packs have changed since the
+  /// last worker, and drops the damaged ones.
+  [[nodiscard]] Result<void> open(const std::string& host);
+
+  /// Oldest first. Each ends at the newest commits that have been fetched.
+  [[nodiscard]] const std::vector<Epoch>& epochs() const noexcept { return epochs_; }
+  [[nodiscard]] RepositoryFiles& files() noexcept { return files_; }
+  [[nodiscard]] ObjectStore& objects() noexcept { return *objects_; }
+  [[nodiscard]] const AgeClock& clock() const noexcept { return clock_; }
+  [[nodiscard]] CopyRecord& record() noexcept { return record_; }
+  [[nodiscard]] std::vector<std::string>& log() noexcept { return log_; }
+  [[nodiscard]] Progress& progress() noexcept { return progress_; }
+  [[nodiscard]] bool contains(const Epoch& epoch, const ObjectId& id) {
+    return set_->contains(epoch, id).value_or(false);
+  }
+  /// The size of the packs and the index of each epoch.
+  [[nodiscard]] EpochNumbers sizes();
+  /// The part of the allowance that the earlier copies leave; 0 means unlimited.
+  [[nodiscard]] std::uint64_t own_allowance();
+
+  /// Moves `<stem>.pack` and `<stem>.idx` into an epoch.
+  [[nodiscard]] Result<void> add_pack(const std::string& stem, EpochNumber epoch);
+  /// Replaces the list, and deletes all other epochs. Uses `head` if the list ends there.
+  [[nodiscard]] Result<void> set_epochs(std::vector<Epoch> epochs, const RecordedHead& head = {});
+  /// Also records the missing periods.
+  [[nodiscard]] Result<void> drop(const Removals& removals);
+  /// Drops the epoch if it is damaged.
+  [[nodiscard]] Result<void> verify(EpochNumber number);
+  /// Drops those of `candidates` that may hold a matching value.
+  [[nodiscard]] Result<void> drop_secrets(const Rules& rules, std::span<const Epoch> candidates);
+  /// Does that for all epochs, and saves the rules.
+  [[nodiscard]] Result<void> redact(Rules rules);
+  /// Returns those of `epochs` that exceed the allowance or, if `applies_age` is set, max-age.
+  [[nodiscard]] Removals select_expired(std::span<const Epoch> epochs, EpochNumbers sizes,
+                                        bool applies_age);
+  /// Saves the current contents as an earlier copy.
+  [[nodiscard]] Result<void> keep_as_earlier();
+
+  /// Applies the limits, and verifies each epoch once a day.
+  [[nodiscard]] Result<void> maintain();
+  /// Applies this copy's redaction rules, max-age and allowance to the earlier copies.
+  [[nodiscard]] Result<void> maintain_earlier();
+  [[nodiscard]] Result<void> update_index();
+  /// Returns false if it has stopped at the deadline.
+  [[nodiscard]] Result<bool> compact(Deadline deadline);
+  /// Writes the record and the progress.
+  [[nodiscard]] Result<void> save();
+
+ private:
+  Result<void> load_epochs();
+  Result<void> check_epoch(const Epoch& epoch);
+  Result<void> verify_all();
+  Result<void> remove_index_files(
+      const std::function<bool(EpochNumber, std::uint64_t)>& is_selected);
+  EpochNumbers fingerprints();
+  std::uint64_t own_bytes();
+
+  RepositoryFiles files_;
+  std::vector<std::string>& log_;
+  std::vector<std::string> removed_pins_;
+  std::unique_ptr<ObjectStore> objects_;
+  std::unique_ptr<PackCompactor> compactor_;
+  std::unique_ptr<EpochSet> set_;
+  std::vector<Epoch> epochs_;
+  RecordedHead head_;
+  AgeClock clock_;
+  CopyRecord record_;
+  Progress progress_;
+};
+
+}  // namespace vxs::store::copies

@@ -1,0 +1,14 @@
+// Brings a copy up to date, newest epoch first.
+#pragma once
+
+#include <chrono>
+
+#include "replication/copies/worker/reconcile.hh"
+
+namespace vxs::store::copies {
+
+/// For `turn`, see replication::CopyOptions. The caller saves the copy, also after an error.
+[[nodiscard]] Result<void> fetch(Copy& copy, Source& source, const FollowPolicy& policy,
+                                 std::chrono::milliseconds turn);
+
+}  // namespace vxs::store::copies

@@ -1,0 +1,85 @@
+// The description of a history that a source sends first (docs/internals/copies.md).
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "replication/copies/worker/channel.hh"
+#include "store/history/format/age_clock.hh"
+#include "store/history/format/list_text.hh"
+#include "store/history/format/newest_seq.hh"
+#include "store/history/git/object_store.hh"
+#include "store/history/git/repository_files.hh"
+
+namespace vxs::store::copies {
+
+using NamedCommits = std::map<std::string, ObjectId>;
+using EpochNumbers = std::map<EpochNumber, std::uint64_t>;
+using Rules = std::set<std::string>;
+
+inline constexpr std::size_t kMaxEarlierCopies = 16;
+
+struct Manifest {
+  std::string stamp;
+  bool is_copy = false;
+  std::int64_t age_us = -1, max_age_seconds = 0;
+  std::int64_t system_us = 0, expiry_us = 0;  ///< The original's system clock and AgeClock.
+  /// The epochs that the source can send, oldest first. The last one ends at the heads.
+  std::vector<Epoch> epochs;
+  /// The size of each epoch of the original. One with a lower number than the last is absent only
+  /// if the original has deleted it.
+  EpochNumbers sizes;
+  EpochNumbers pinned;  ///< The number of pins in each epoch that has any.
+  RecordedHead head;
+  std::vector<MissingPeriod> missing;
+  NamedCommits pins;
+  Rules rules;
+  std::string pending_watches, over_quota;  ///< The state files that belong to `head`.
+  EpochNumbers earlier;                     ///< See identify_earlier().
+
+  [[nodiscard]] Fields format() const;
+  /// The text is untrusted. Error: kInvalid.
+  [[nodiscard]] static Result<Manifest> parse(const Fields& fields);
+};
+
+/// A follower's private state, in vxenstored/copy-progress.
+struct Progress {
+  static constexpr std::uint64_t kMaxSliceCommits = 8192;
+
+  EpochNumbers sizes;         ///< See Manifest::sizes.
+  EpochNumbers evicted;       ///< The sizes of the epochs that were dropped for space.
+  EpochNumbers fingerprints;  ///< Of each epoch's packs, when they were last known to be intact.
+  EpochNumbers rewound;       ///< The keys are epochs with objects that the source does not have.
+  EpochNumbers pinned;        ///< See Manifest::pinned.
+  EpochNumbers unfit;    ///< The allowance that was too small even for the end of the newest epoch.
+  EpochNumbers earlier;  ///< The earlier copies that have been fetched, even if they are gone.
+  std::int64_t expiry_skew_us = 0;  ///< How far the original's AgeClock is ahead of the copy's.
+  std::uint64_t slice_commits = kMaxSliceCommits;
+  std::uint64_t unindexed = 0;  ///< Commits.
+
+  [[nodiscard]] static Progress read(RepositoryFiles& files);
+  [[nodiscard]] Result<void> write(RepositoryFiles& files) const;
+};
+
+[[nodiscard]] std::string format_commits(const NamedCommits& commits);
+[[nodiscard]] NamedCommits parse_commits(std::string_view text);
+[[nodiscard]] Rules parse_rules(std::string_view text);
+[[nodiscard]] std::string format_rules(const Rules& rules);
+[[nodiscard]] Result<Rules> read_rules(RepositoryFiles& files);
+/// Returns nullptr if the list has no such epoch.
+[[nodiscard]] const Epoch* find_epoch(std::span<const Epoch> epochs, EpochNumber number);
+/// Returns the published heads. They are null if the history is empty or `main` is corrupt.
+[[nodiscard]] Result<RecordedHead> read_head(RepositoryFiles& files);
+/// Error: kDamaged.
+[[nodiscard]] Result<EpochBoundary> boundary_at(ObjectStore& objects, const BranchHeads& heads);
+/// Returns the repository's AgeClock at the current time.
+[[nodiscard]] Result<AgeClock> read_clock(RepositoryFiles& files);
+/// Maps the name of each earlier copy to a number that is the same for its duplicates elsewhere.
+[[nodiscard]] EpochNumbers identify_earlier(RepositoryFiles& files);
+[[nodiscard]] std::string earlier_path(const RepositoryFiles& files, std::uint64_t name);
+/// Returns the size of the index files of each epoch.
+[[nodiscard]] EpochNumbers index_sizes(RepositoryFiles& files);
+
+}  // namespace vxs::store::copies

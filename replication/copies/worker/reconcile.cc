@@ -1,0 +1,272 @@
+#include "replication/copies/worker/reconcile.hh"
+
+#include <fmt/format.h>
+#include <algorithm>
+
+#include "store/history/index/indexer.hh"
+#include "store/history/writer/redaction_rules.hh"
+
+namespace vxs::store::copies {
+
+namespace {
+
+/// How an epoch of the copy compares with the source.
+enum class Match : std::uint8_t {
+  kShared,  ///< The source has all of it.
+  kAhead,   ///< The source has only its beginning.
+  kUnseen,  ///< The source has not copied it.
+  kDeleted,
+  kDiverged,
+};
+
+EpochNumber newest_number(const EpochNumbers& sizes) {
+  return sizes.empty() ? 0 : sizes.rbegin()->first;
+}
+
+/// Returns true if a history with these periods once had one of `epochs`. A reinstalled host uses
+/// the same numbers, but at other times.
+bool accounts_for(std::span<const MissingPeriod> periods, std::span<const Epoch> epochs) {
+  return std::ranges::any_of(periods, [&](const MissingPeriod& period) {
+    return removes_epochs(period.cause) && std::ranges::any_of(epochs, [&](const Epoch& epoch) {
+             return period.first <= epoch.end.seq + 1 && epoch.end.seq <= period.last &&
+                    period.start_us <= epoch.end.time_us &&
+                    (period.end_us == 0 || epoch.end.time_us <= period.end_us);
+           });
+  });
+}
+
+class Reconciler {
+ public:
+  Reconciler(Copy& copy, Source& source, const FollowPolicy& policy)
+      : copy_(copy),
+        source_(source),
+        manifest_(source.manifest()),
+        policy_(policy),
+        missing_(read_missing_periods(copy.files())) {}
+
+  Result<Standing> run() {
+    VXS_TRY(check_policy());
+    rules_ = VXS_TRY(read_rules(copy_.files()));
+    for (const Epoch& epoch : copy_.epochs()) {
+      const Match match = VXS_TRY(compare(epoch));
+      matches_[epoch.number] = match;
+      copy_.progress().sizes.try_emplace(epoch.number);
+    }
+    VXS_TRY(find_common_commits());
+    const bool is_related = has(Match::kShared) || has(Match::kAhead) || !rewound_.empty() ||
+                            accounts_for(manifest_.missing, copy_.epochs()) ||
+                            (manifest_.is_copy && accounts_for(missing_, manifest_.epochs));
+    const bool has_conflict = !is_related || has(Match::kDiverged);
+    if (manifest_.is_copy && has_conflict && !is_more_recent(is_related)) return Standing::kUseless;
+    is_decisive_ = !manifest_.is_copy || has_conflict;
+    const bool is_behind =
+        !is_decisive_ && (manifest_.head.seq < copy_.record().seq || manifest_.epochs.empty() ||
+                          manifest_.epochs.back().number < newest_number(copy_.progress().sizes));
+    if (is_related) VXS_TRY(apply_deletions());
+    if (has_conflict) VXS_TRY(resolve_conflict(is_related));
+    VXS_TRY(take_lists());
+    const auto lacks_rules = [this](const std::string& path) {
+      RepositoryFiles earlier(copy_.files().env(), path, false);
+      return !std::ranges::includes(read_rules(earlier).value_or(Rules()), rules_);
+    };
+    if (has_conflict || std::ranges::any_of(earlier_copies(copy_.files().path()), lacks_rules))
+      VXS_TRY(copy_.maintain_earlier());
+    if (!is_decisive_ && rules_ != manifest_.rules) return Standing::kUseless;
+    return is_behind ? Standing::kBehind : Standing::kCurrent;
+  }
+
+ private:
+  [[nodiscard]] bool has(Match match) const {
+    return std::ranges::any_of(matches_,
+                               [match](const auto& entry) { return entry.second == match; });
+  }
+
+  Result<void> check_policy() {
+    if (!std::ranges::includes(manifest_.rules, policy_.required_rules))
+      return rejected("the source has not applied a redaction yet");
+    if (!policy_.keeps_records || copy_.epochs().empty()) return {};
+    const Seq newest = copy_.epochs().back().end.seq;
+    const auto loses_records = [&](const MissingPeriod& gap) {
+      return !removes_epochs(gap.cause) && gap.first <= newest &&
+             gap.last > copy_.epochs().front().start.seq && std::ranges::count(missing_, gap) == 0;
+    };
+    if (manifest_.head.seq < newest || std::ranges::any_of(manifest_.missing, loses_records))
+      return rejected("the source lacks records that the copy has");
+    return {};
+  }
+
+  /// An HA leader continues its copy, even if that is incomplete.
+  [[nodiscard]] bool was_not_copied(Seq seq) const {
+    return std::ranges::any_of(manifest_.missing, [seq](const MissingPeriod& period) {
+      return period.cause == LossCause::kNotCopied && period.first <= seq && seq <= period.last;
+    });
+  }
+
+  Result<Match> compare(const Epoch& held) {
+    const Epoch* offered = find_epoch(manifest_.epochs, held.number);
+    if (offered == nullptr) {
+      if (held.number > newest_number(manifest_.sizes))
+        return manifest_.is_copy ? Match::kUnseen : Match::kDiverged;
+      const bool exists =
+          manifest_.is_copy ? manifest_.sizes.contains(held.number) : was_not_copied(held.end.seq);
+      return exists ? Match::kUnseen : Match::kDeleted;
+    }
+    if (!can_share(held, *offered)) return Match::kDiverged;
+    if (held.end.heads == offered->end.heads || VXS_TRY(source_.continues(held)))
+      return Match::kShared;
+    if (is_trimmed(*offered) && offered->start.seq > held.end.seq) return Match::kUnseen;
+    if (!manifest_.is_copy && !was_not_copied(held.end.seq)) return Match::kDiverged;
+    if (copy_.contains(held, offered->end.heads[kMainBranch])) return Match::kAhead;
+    return is_trimmed(held) && held.start.seq > offered->end.seq ? Match::kUnseen
+                                                                 : Match::kDiverged;
+  }
+
+  static bool can_share(const Epoch& held, const Epoch& offered) {
+    return is_trimmed(held) || is_trimmed(offered) ||
+           (held.start.heads == offered.start.heads && held.is_adopted == offered.is_adopted);
+  }
+
+  /// Fills rewound_.
+  Result<void> find_common_commits() {
+    for (Epoch epoch : copy_.epochs()) {
+      const Epoch* offered = find_epoch(manifest_.epochs, epoch.number);
+      if (matches_[epoch.number] != Match::kDiverged || offered == nullptr ||
+          !can_share(epoch, *offered))
+        continue;
+      EpochChains chains(copy_.files(), copy_.objects(), epoch);
+      const std::uint64_t length = VXS_TRY(chains.length());
+      // The last steps try the first commit and the start.
+      for (std::uint64_t back = 0; back <= length;
+           back = std::max(back + 1, std::min(back * 4, length - 1))) {
+        const auto heads = VXS_TRY(chains.heads_before(back));
+        if (!heads && epoch.start.heads[kMainBranch].is_null()) break;
+        epoch.end = VXS_TRY(boundary_at(copy_.objects(), heads.value_or(epoch.start.heads)));
+        if (!VXS_TRY(source_.continues(epoch))) continue;
+        rewound_.push_back(epoch);
+        break;
+      }
+    }
+    return {};
+  }
+
+  /// Orders two copies that contradict each other, for which their contents do not suffice.
+  bool is_more_recent(bool is_related) {
+    if (manifest_.epochs.empty() || (is_related && !std::ranges::includes(manifest_.rules, rules_)))
+      return false;
+    for (const std::string& path : earlier_copies(copy_.files().path())) {
+      auto objects = ObjectStore::open(path);
+      if (objects && boundary_at(*objects, manifest_.head.heads)) return false;
+    }
+    return copy_.epochs().empty() ||
+           (manifest_.age_us >= 0 &&
+            copy_.clock().system_us() - manifest_.age_us > copy_.record().current_us);
+  }
+
+  Result<void> apply_deletions() {
+    std::vector<Epoch> kept = copy_.epochs();
+    if (std::erase_if(kept, [this](const Epoch& epoch) {
+          return matches_[epoch.number] == Match::kDeleted;
+        }) == 0)
+      return {};
+    return copy_.set_epochs(std::move(kept));
+  }
+
+  Result<void> resolve_conflict(bool is_related) {
+    if (!copy_.epochs().empty() && !(policy_.converges && is_related))
+      VXS_TRY(copy_.keep_as_earlier());
+    std::vector<Epoch> kept;
+    for (const Epoch& epoch : copy_.epochs()) {
+      if (const Epoch* common = find_epoch(rewound_, epoch.number)) {
+        kept.push_back(*common);
+        copy_.progress().rewound[epoch.number] = 1;
+      } else if (is_related && matches_[epoch.number] != Match::kDiverged &&
+                 epoch.number <= manifest_.epochs.back().number) {
+        kept.push_back(epoch);
+      }
+    }
+    copy_.progress().evicted.clear();
+    copy_.progress().unindexed = Indexer::kMaxUnindexedCommits;
+    copy_.record().stamps.clear();
+    VXS_TRY(copy_.progress().write(copy_.files()));
+    return copy_.set_epochs(std::move(kept));
+  }
+
+  /// `vxs redact` has scanned only the objects that the original has.
+  Result<void> redact_own_objects() {
+    const auto is_news = [this](const MissingPeriod& period) {
+      return period.cause == LossCause::kRedaction && std::ranges::count(missing_, period) == 0;
+    };
+    if (std::ranges::includes(rules_, manifest_.rules) &&
+        std::ranges::none_of(manifest_.missing, is_news))
+      return {};
+    std::vector<Epoch> unscanned = copy_.epochs();
+    std::erase_if(unscanned, [this](const Epoch& epoch) {
+      return !copy_.progress().rewound.contains(epoch.number) &&
+             (manifest_.is_copy || matches_[epoch.number] == Match::kShared);
+    });
+    return copy_.drop_secrets(manifest_.rules, unscanned);
+  }
+
+  Result<void> take_lists() {
+    VXS_TRY(redact_own_objects());
+    EpochNumbers& known = copy_.progress().sizes;
+    EpochNumbers sizes = manifest_.sizes;
+    if (!is_decisive_) {
+      // An epoch that either side knows to be deleted stays deleted.
+      std::erase_if(sizes, [&](const auto& entry) {
+        return entry.first < newest_number(known) && !known.contains(entry.first);
+      });
+      sizes.insert(known.upper_bound(newest_number(manifest_.sizes)), known.end());
+    }
+    const bool has_other_epochs = !std::ranges::equal(
+        known, sizes, [](const auto& a, const auto& b) { return a.first == b.first; });
+    known = std::move(sizes);
+    if (has_other_epochs) VXS_TRY(copy_.progress().write(copy_.files()));
+
+    Rules rules = manifest_.rules;
+    if (!is_decisive_ || policy_.converges) rules.insert(rules_.begin(), rules_.end());
+    if (std::exchange(rules_, rules) != rules)
+      VXS_TRY(copy_.files().write_state(RedactionRules::kFile, format_rules(rules)));
+    return take_missing_periods();
+  }
+
+  Result<void> take_missing_periods() {
+    std::vector<MissingPeriod> all = manifest_.missing;
+    if (!is_decisive_) all.insert(all.end(), missing_.begin(), missing_.end());
+    for (Epoch epoch : manifest_.epochs) {
+      const Epoch* held = find_epoch(copy_.epochs(), epoch.number);
+      if (held != nullptr &&
+          (held->end.heads == epoch.end.heads || epoch.number == manifest_.epochs.back().number))
+        epoch.end = held->start;
+      all.push_back(MissingPeriod::of(epoch, LossCause::kNotCopied));
+    }
+    // Later entries take precedence. A fixed order lets two copies that follow each other settle.
+    std::ranges::stable_sort(all, {}, [](const MissingPeriod& period) {
+      const bool is_removal = removes_epochs(period.cause);
+      return std::tuple(period.cause != LossCause::kNotCopied,
+                        is_removal ? period.cause : LossCause::kUnknown,
+                        is_removal ? period.first : 0);
+    });
+    std::vector<MissingPeriod> periods;
+    for (const MissingPeriod& period : all) add_missing_period(periods, period);
+    return write_missing_periods(copy_.files(), periods);
+  }
+
+  Copy& copy_;
+  Source& source_;
+  const Manifest& manifest_;
+  const FollowPolicy& policy_;
+  std::vector<MissingPeriod> missing_;  // The copy's, before any change.
+  Rules rules_;
+  std::map<EpochNumber, Match> matches_;
+  std::vector<Epoch> rewound_;  // The parts of diverged epochs that the source has too.
+  bool is_decisive_ = false;  // The manifest replaces the copy's lists, instead of adding to them.
+};
+
+}  // namespace
+
+Result<Standing> reconcile(Copy& copy, Source& source, const FollowPolicy& policy) {
+  return Reconciler(copy, source, policy).run();
+}
+
+}  // namespace vxs::store::copies
