@@ -9,9 +9,7 @@
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/directories.hh"
 #include "replication/holder/copy_files.hh"
-#include "store/base/numbers.hh"
 #include "store/base/text.hh"
-#include "store/history/format/copy_record.hh"
 
 namespace vxs::replication {
 namespace {
@@ -211,14 +209,13 @@ Result<Upstream> CopyService::serve(std::string_view request) {
   if (is_busy) return rejected(options_.name + " is serving too many other fetches", "try again");
   if (verb == kSearchRequest) return search_copies(std::string(request)).and_then(text_reply);
   if (verb != kFetchRequest && verb != kViewRequest) return invalid("unknown request");
-  Upstream worker = VXS_TRY(serve_fetch(request, verb == kViewRequest));
+  Upstream worker = VXS_TRY(serve_fetch(std::string(request), verb == kViewRequest));
   worker.carrier = std::make_shared<std::array<std::shared_ptr<void>, 2>>(
       std::array{std::move(slot), std::move(worker.carrier)});
   return worker;
 }
 
-Result<Upstream> CopyService::serve_fetch(std::string_view name, bool is_for_memory) {
-  const std::string host(consume_until(name, '~'));
+Result<Upstream> CopyService::serve_fetch(const std::string& host, bool is_for_memory) {
   if (host == options_.name) {
     const auto [offer, repository] = own_.describe(get(&State::config));
     if (offer.state.stamp.empty() || (offer.sharing == Sharing::kInMemory && !is_for_memory))
@@ -226,12 +223,8 @@ Result<Upstream> CopyService::serve_fetch(std::string_view name, bool is_for_mem
     return serve_repository(repository, offer.state);
   }
   if (!copies_.inventory()[host].exists()) return not_found(options_.name + " has no such copy");
-  std::vector<std::string> histories = store::earlier_copies(paths_.copy(host, false));
-  histories.insert(histories.begin(), paths_.copy(host, false));
-  const auto number = parse_integer<std::size_t>(name).value_or(0);
-  if (number >= histories.size()) return not_found(options_.name + " has no such copy");
-  const SourceState state = VXS_TRY(copy_state(histories[number], paths_.in_memory()));
-  return serve_repository(histories[number], state);
+  const SourceState state = VXS_TRY(copy_state(paths_.copy(host, false), paths_.in_memory()));
+  return serve_repository(paths_.copy(host, false), state);
 }
 
 Result<std::string> CopyService::search_copies(const std::string& vm) {

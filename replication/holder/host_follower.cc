@@ -144,6 +144,14 @@ Result<void> HostFollower::follow_host(const CopyPlan& plan, bool is_in_use) {
   if (offer.state.stamp.empty())
     return not_found(host_ + " has no history", "run 'vxs status' on that host");
   if (is_in_memory_ && !is_in_use) return {};
+  // Only the holders have the histories from before a reinstallation.
+  if (!has_directory(is_in_memory_) || is_seeding_) {
+    const auto copies = copies_elsewhere(plan.survey, host_, context_.name);
+    is_seeding_ =
+        std::ranges::any_of(copies, [](const auto& copy) { return copy.second.has_earlier; }) &&
+        follow_holders(plan, plan.survey) && has_more_;
+    if (is_seeding_) return {};
+  }
   return fetch(plan, member, offer.state);
 }
 
@@ -160,11 +168,9 @@ Result<void> HostFollower::follow_holders(const CopyPlan& plan, const CopySurvey
   return result;
 }
 
-Result<void> HostFollower::fetch(const CopyPlan& plan, const Member& peer, const SourceState& state,
-                                 int earlier) {
-  if (earlier == 0 && !has_directory(is_in_memory_)) fetch_earlier(plan);
-  CopyOptions copy = options(plan);
-  if (earlier != 0) copy.turn = {};
+Result<void> HostFollower::fetch(const CopyPlan& plan, const Member& peer,
+                                 const SourceState& state) {
+  const CopyOptions copy = options(plan);
   if (!check_copy(copy, state)) return {};
   if (copy.max_bytes == 1) {
     return rejected(
@@ -184,8 +190,7 @@ Result<void> HostFollower::fetch(const CopyPlan& plan, const Member& peer, const
   Clock::time_point start;
   Result<void> result = context_.slots.run(stop_, [&]() -> Result<void> {
     start = Clock::now();
-    const auto request =
-        fmt::format("{} {}~{}", is_in_memory_ ? kViewRequest : kFetchRequest, host_, earlier);
+    const auto request = fmt::format("{} {}", is_in_memory_ ? kViewRequest : kFetchRequest, host_);
     Upstream tunnel = VXS_TRY(context_.open(peer, request, stop_));
     return run(CopyWorker::follow(copy, std::move(tunnel.socket)));
   });
@@ -194,21 +199,6 @@ Result<void> HostFollower::fetch(const CopyPlan& plan, const Member& peer, const
   const CopyEntry after = entry();
   has_more_ = has_more_ || (result && !after.is_complete && after.bytes != bytes_before);
   return result;
-}
-
-/// A new copy replays the host's reinstallations: the worker sets each history aside for the next.
-void HostFollower::fetch_earlier(const CopyPlan& plan) {
-  const auto copies = copies_elsewhere(plan.survey, host_, context_.name);
-  const auto count = [this](const auto& copy) {
-    return copy.second.generation == generation_ ? int{copy.second.earlier} : 0;
-  };
-  const auto best = std::ranges::max_element(copies, {}, count);
-  for (int earlier = best == copies.end() ? 0 : count(*best); earlier > 0; --earlier) {
-    const auto fetched = fetch(plan, best->first, {}, earlier);
-    if (!fetched && has_directory(is_in_memory_))
-      return spdlog::warn("cannot fetch an earlier history of {}: {}", host_,
-                          fetched.error().text());
-  }
 }
 
 Result<void> HostFollower::run(Result<CopyWorker> worker) const {

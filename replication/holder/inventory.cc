@@ -48,8 +48,8 @@ std::string format_inventory(const Inventory& inventory) {
   std::string text;
   for (const auto& [host, copy] : inventory) {
     text += fmt::format(
-        "host={} {} generation={} seq={} bytes={} earlier={} complete={:d} stale={:d} error={}\n",
-        host, format_offer(copy.offer), copy.generation, copy.seq, copy.bytes, copy.earlier,
+        "host={} {} generation={} seq={} bytes={} earlier={:d} complete={:d} stale={:d} error={}\n",
+        host, format_offer(copy.offer), copy.generation, copy.seq, copy.bytes, copy.has_earlier,
         copy.is_complete, copy.is_stale, copy.error.substr(0, kMaxCopyErrorBytes));
   }
   return text;
@@ -66,7 +66,7 @@ Result<Inventory> parse_inventory(std::string_view text) {
                        .generation = fields.number<CopyGeneration>("generation"),
                        .seq = fields.number<std::uint64_t>("seq"),
                        .bytes = fields.number<std::uint64_t>("bytes"),
-                       .earlier = fields.number<std::uint8_t>("earlier"),
+                       .has_earlier = fields.number<int>("earlier") != 0,
                        .is_complete = fields.number<int>("complete") != 0,
                        .is_stale = fields.number<int>("stale") != 0,
                        .error = fields.text()};

@@ -14,8 +14,7 @@ namespace vxs::replication {
 
 inline constexpr std::string_view kOfferRequest = "offer";  ///< replies with an Offer
 inline constexpr std::string_view kListRequest = "list";    ///< replies with an Inventory
-/// Serves the history of the named host, unless that is in memory. NAME~N selects the Nth newest of
-/// its earlier histories (store::earlier_copies()).
+/// Serves the history of the named host, unless that is in memory.
 inline constexpr std::string_view kFetchRequest = "fetch";
 /// The same for a follower that writes only to memory, so without that exception.
 inline constexpr std::string_view kViewRequest = "view";
@@ -43,7 +42,7 @@ struct CopyEntry {
   Offer offer{};  ///< the host's last known `sharing`, and the state of the copy
   CopyGeneration generation = 0;
   std::uint64_t seq = 0, bytes = 0;
-  std::uint8_t earlier = 0;  ///< the number of earlier histories
+  bool has_earlier = false;  ///< see store::earlier_copies()
   bool is_complete = false;
   bool is_stale = false;  ///< it has not followed its host for a while
   std::string error{};    ///< why the last update failed, in printable ASCII

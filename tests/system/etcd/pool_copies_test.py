@@ -94,7 +94,7 @@ class Copies(unittest.TestCase):
         with SimulatedPool() as pool:
             a, b = pool.add("host-a"), pool.add("host-b", aged=False)
             reader = pool.add("reader", aged=False, runs_etcd=False)
-            wait_for_fetch(a, reader, "vxs pool copies --enable")
+            wait_for_fetch(a, reader, "pool copies --enable")
             self.assertIn("permission denied", reader.replicate("pool", "copies", "--enable", check=False).stderr)
             pool.administer("copies", "--enable")
             note(a, "before-reboot", b)
