@@ -523,6 +523,14 @@ Result<std::vector<DomainInstance>> find_vms_by_uuid(const Repository& repositor
   return instances;
 }
 
+Result<bool> mentions_vm(const Repository& repository, std::string_view text) {
+  const auto head = VXS_TRY(repository.main_head());
+  const auto found = find_by_spec(repository, head, text, parse_vm_spec(text, false), true);
+  if (found || found.error().kind == Error::Kind::kInvalid) return true;  // It may be ambiguous.
+  if (found.error().kind == Error::Kind::kNotFound) return false;
+  return tl::unexpected(found.error());
+}
+
 const std::string& VmLabels::name(const HistoryCommit& commit, DomId domid) {
   if (domid == 0) return instances_[{}].name;
   // The tree of a transaction or of a squashed record need not be the state at its number.

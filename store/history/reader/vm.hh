@@ -50,6 +50,9 @@ struct DomainInstance {
                                                                    const ObjectId& as_of,
                                                                    std::string_view uuid);
 
+/// Returns whether any domain on `main` has had this name or UUID. Errors: kIo, kDamaged.
+[[nodiscard]] Result<bool> mentions_vm(const Repository& repository, std::string_view text);
+
 /// The VM that a domain belongs to. During a migration, xenopsd gives each of the two domains a
 /// temporary UUID, and stores the VM's own in /vm/TEMPORARY/final-uuid for the destination and in
 /// /vm/TEMPORARY/origin-uuid for the source (Domain.make and VM.rename in xenopsd).
