@@ -88,6 +88,7 @@ void print_status_json(const std::vector<PoolStore>& stores, const client::PoolS
                                                 {"message", message},
                                                 {"advice", advice}}));
   }
+  fmt::print("{}", json_line("pool_summary", {{"message", status.summary()}}));
 }
 
 }  // namespace

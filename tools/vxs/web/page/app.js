@@ -3,21 +3,23 @@ import { ChangePanel } from './changes.js';
 import {
   followHistory,
   hostName,
-  isExternalRepository,
+  isOtherHost,
+  memberName,
   shareToken,
   storeTokenFromUrl,
   useHasPainted,
+  usePeriodicRefresh,
   useQuery,
 } from './client.js';
 import { shortcuts, useKeyboardShortcuts } from './keyboard.js';
 import { Overview, useStatus } from './overview.js';
 import { html, render, useEffect, useErrorBoundary, useRef, useState } from './preact.js';
 import { RangePicker } from './range.js';
-import { routeUrl, useRoute } from './route.js';
+import { navigate, routeUrl, useRoute } from './route.js';
 import { SearchBox } from './search_box.js';
 import { parseTime } from './time.js';
 import { Timeline } from './timeline.js';
-import { NoteContext, Placeholder, StatusContext } from './widgets.js';
+import { capitalise, classes, NoteContext, Placeholder, StatusContext } from './widgets.js';
 
 const views = {
   __proto__: null, // The keys are looked up with untrusted input from the URL.
@@ -48,11 +50,29 @@ function useView(view) {
   return loaded[view] ?? Placeholder;
 }
 
-function Header({ view, route, status, openHelp }) {
-  const showsPool = useHasPainted() && !isExternalRepository();
-  const hosts = useQuery(showsPool ? 'pool' : null, {}, { isImmutable: true });
+/// Keeps the view, but not its fields, because their numbers mean something else on another host.
+function HostSelector({ view, copy }) {
+  const { rows } = useQuery(useHasPainted() ? 'pool-copies' : null, {}, { isImmutable: true });
+  const earlier = Array.from(
+    { length: copy?.earlier_histories ?? 0 },
+    (_, i) => `${copy.host}~${i + 1}`,
+  );
+  const names = new Set([memberName(), hostName(), ...earlier, ...rows.map((row) => row.host)]);
+  const select = ({ target }) =>
+    navigate(routeUrl(view, { host: target.value, since: '', until: '' }));
+  return html`
+    <select id="host" aria-label="Host" value=${hostName()} onChange=${select}>
+      ${[...names]
+        .filter(Boolean)
+        .sort()
+        .map((name) => html`<option key=${name} value=${name}>${name}</option>`)}
+    </select>
+  `;
+}
+
+function Header({ view, route, status, copy, openHelp }) {
   const tabs = Object.entries(views).filter(
-    ([key]) => key !== 'search' && (key !== 'hosts' || hosts.rows.length > 0),
+    ([key]) => key !== 'search' && (key !== 'hosts' || memberName()),
   );
   const version = status?.daemon?.version || status?.vxs_version;
   const hasTimes = !status?.history?.time || parseTime(status.history.time) > 0;
@@ -61,8 +81,9 @@ function Header({ view, route, status, openHelp }) {
       <h1>
         <a href=${routeUrl('timeline')}>vxenstored</a>${' '}
         <small class="version" title=${version}>${version?.split('+')[0]}</small>
-        ${hostName() && html`<span class="host">${hostName()}</span>`}
+        ${!memberName() && hostName() && html`<span class="host">${hostName()}</span>`}
       </h1>
+      ${memberName() && html`<${HostSelector} view=${view} copy=${copy} />`}
       <nav id="views" aria-label="Views">
         ${tabs.map(
           ([key, name]) => html`
@@ -119,8 +140,7 @@ function ErrorBoundary({ route, children }) {
     : children;
 }
 
-function App() {
-  const route = useRoute();
+function HostPage({ route }) {
   const [connection, setConnection] = useState('connecting');
   const [showHelp, setShowHelp] = useState(false);
   const isHelpOpen = useRef(false);
@@ -138,14 +158,24 @@ function App() {
     document.title = [views[view], hostName(), 'vxenstored'].filter(Boolean).join(' – ');
   }, [view]);
   // Warnings about the history as a whole, such as a delay, accompany the result of any query.
-  const { note } = useQuery(hasPainted ? 'log' : null, { limit: 1 }, { isBackground: true });
+  const { note, copy } = useQuery(hasPainted ? 'log' : null, { limit: 1 }, { isBackground: true });
+  usePeriodicRefresh(isOtherHost());
   const status = useStatus(connection === 'live');
   if (connection === 'unauthorised') return html`<${Unauthorised} />`;
   const { change } = route.fields;
   return html`
     <${StatusContext.Provider} value=${status}>
-      <${Header} view=${view} route=${route} status=${status} openHelp=${() => setShowHelp(true)} />
+      <${Header} view=${view} route=${route} status=${status} copy=${copy}
+        openHelp=${() => setShowHelp(true)} />
       <${Overview} connection=${connection} status=${status} />
+      ${
+        copy &&
+        html`
+        <p id="copy" class=${classes('note', copy.is_stale && 'warning')} role="status">
+          ${capitalise(copy.message)}.
+        </p>
+      `
+      }
       ${note && html`<p class="note" role="status">${note}</p>`}
       <main class=${change ? 'has-change' : ''}>
         <${NoteContext.Provider} value=${note}>
@@ -158,6 +188,12 @@ function App() {
       ${showHelp && html`<${HelpDialog} close=${() => setShowHelp(false)} />`}
     <//>
   `;
+}
+
+/// The key discards all results when another host is selected.
+function App() {
+  const route = useRoute();
+  return html`<${HostPage} key=${hostName()} route=${route} />`;
 }
 
 storeTokenFromUrl();

@@ -1,9 +1,10 @@
 // The API client. Each request runs a vxs command, and the response is its `--json` output, one
 // object per line. vxs-json(5) documents the fields.
 import { useEffect, useLayoutEffect, useState } from './preact.js';
+import { parseRoute } from './route.js';
 import { withTimeZone } from './time.js';
 
-const sessionKeys = ['token', 'host', 'copy'];
+const sessionKeys = ['token', 'host', 'copy', 'member'];
 const storeSession = (session) =>
   sessionKeys.forEach((key) => sessionStorage.setItem(key, session[key] ?? ''));
 const authorisation = (token) => ({ Authorization: `Bearer ${token ?? ''}` });
@@ -42,10 +43,17 @@ export function shareToken() {
   });
 }
 
-export const hostName = () => sessionStorage.getItem('host') ?? '';
-/// Returns true if the history comes from --repository rather than from the host's own daemon.
-export const isExternalRepository = () => Boolean(sessionStorage.getItem('copy'));
-/// Returns true if that history is a file from `vxs report`.
+/// Returns the name of the server's host in its pool, or '' if no other host can be selected.
+export const memberName = () => sessionStorage.getItem('member') ?? '';
+/// Returns the host whose history the page shows.
+export const hostName = () =>
+  (memberName() && parseRoute().fields.host) || (sessionStorage.getItem('host') ?? '');
+export const isOtherHost = () => memberName() !== '' && hostName() !== memberName();
+/// Returns true if the history comes from --repository.
+export const isSavedHistory = () => Boolean(sessionStorage.getItem('copy'));
+/// Returns true if the server's own daemon does not write the history.
+export const isExternalRepository = () => isSavedHistory() || isOtherHost();
+/// Returns true if the history is a file from `vxs report`.
 export const isReport = () => sessionStorage.getItem('copy') === 'report';
 
 /// Guests control names and values. Invisible characters and bidirectional controls are escaped as
@@ -89,6 +97,7 @@ export class ApiError extends Error {
 
 function apiUrl(command, fields) {
   const query = new URLSearchParams();
+  if (memberName() && !command.startsWith('pool')) query.set('host', hostName());
   for (const [name, value] of Object.entries(fields)) {
     for (const item of [value].flat()) {
       if (item === undefined || item === null || item === '' || item === false) continue;
@@ -103,8 +112,8 @@ function apiUrl(command, fields) {
 
 /// Runs a command and yields its rows as they arrive. `signal` cancels the request. Throws ApiError
 /// if vxs or the server reports an error, or the browser's own exception if the server is
-/// unreachable.
-export async function* streamRows(command, fields = {}, signal = undefined) {
+/// unreachable. Omits the row with the age of a copy, unless `includesCopy` is set.
+export async function* streamRows(command, fields = {}, signal = undefined, includesCopy = false) {
   const response = await fetch(apiUrl(command, fields), {
     headers: authorisation(sessionStorage.getItem('token')),
     signal,
@@ -120,8 +129,8 @@ export async function* streamRows(command, fields = {}, signal = undefined) {
       for (const line of lines) {
         if (line === '') continue; // Keep-alive.
         const row = parseRow(line);
-        if (row.error !== undefined) throw new ApiError(row.error, response.status);
-        yield row;
+        if (row.error !== undefined && !row.schema) throw new ApiError(row.error, response.status);
+        if (includesCopy || !row.schema?.startsWith('copy_note/')) yield row;
       }
     }
   } finally {
@@ -167,14 +176,15 @@ export function usePeriodicRefresh(isEnabled) {
   useEffect(() => {
     const interval =
       isEnabled &&
-      !isExternalRepository() &&
+      !isSavedHistory() &&
       setInterval(() => document.hidden || scheduleRefresh(), 10_000);
     return () => clearInterval(interval);
   }, [isEnabled]);
 }
 
 /// Refreshes the queries whenever the history changes, as long as the page is visible. Calls
-/// `onStatus` with 'live', 'disconnected' or 'unauthorised'.
+/// `onStatus` with 'live', 'disconnected', 'unavailable' or 'unauthorised'.
+/// Returns a function that stops it.
 export function followHistory(onStatus) {
   let controller = new AbortController();
   async function listen(signal) {
@@ -191,7 +201,8 @@ export function followHistory(onStatus) {
         }
       } catch (error) {
         if (signal.aborted) return;
-        onStatus(error.status === 401 ? 'unauthorised' : 'disconnected');
+        const failure = isOtherHost() && error.status ? 'unavailable' : 'disconnected';
+        onStatus(error.status === 401 ? 'unauthorised' : failure);
         if (error.status === 401) return;
       }
       await new Promise((resolve) => setTimeout(resolve, retryDelay));
@@ -204,6 +215,10 @@ export function followHistory(onStatus) {
   };
   document.addEventListener('visibilitychange', restart);
   restart();
+  return () => {
+    document.removeEventListener('visibilitychange', restart);
+    controller.abort();
+  };
 }
 
 let resolveFirstPaint;
@@ -226,9 +241,11 @@ const emptyResult = {
   isStale: false,
   error: null,
   note: null,
+  copy: null,
 };
 
-/// Runs a query and returns {rows, expired, isComplete, isStale, error, note}, where `expired`
+/// Runs a query and returns {rows, expired, isComplete, isStale, error, note, copy}.
+/// `copy` has the age of another host's history, and `expired`
 /// lists the expired or unrecorded ranges that limit the rows. No request is made if `command` is
 /// null. The previous rows remain visible during a refresh and when only `limit` changes. Options:
 /// isBackground  is refreshed less often, and does not delay the other queries   isImmutable
@@ -252,11 +269,13 @@ export function useQuery(
       const rows = [];
       const expired = [];
       let note = null;
+      let copy = null;
       let error = null;
       let lastUpdate = performance.now();
       try {
-        for await (const row of streamRows(command, fields, controller.signal)) {
-          if (/^(ambiguous_time|expired|missing|omitted_\w+|\w+_note)\//.test(row.schema))
+        for await (const row of streamRows(command, fields, controller.signal, true)) {
+          if (row.schema?.startsWith('copy_note/')) copy = row;
+          else if (/^(ambiguous_time|expired|missing|omitted_\w+|\w+_note)\//.test(row.schema))
             expired.push(row);
           else if (row.note === undefined) rows.push(row);
           else note = row.note;
@@ -279,7 +298,7 @@ export function useQuery(
       }
       isFirst = false;
       if (!controller.signal.aborted)
-        setResult({ queryKey, url, rows, expired, note, error, isComplete: true });
+        setResult({ queryKey, url, rows, expired, note, copy, error, isComplete: true });
       signalFirstPaint();
     }
     run();

@@ -1,13 +1,104 @@
-// The Hosts view. Shows which VM runs on which host, for hosts that mirror their stores to etcd.
-import { useQuery } from './client.js';
+// The Hosts view. Shows `vxs pool status`, and the VMs of all hosts with links to their diagnoses.
+import { usePeriodicRefresh, useQuery } from './client.js';
 import { html } from './preact.js';
+import { routeUrl } from './route.js';
 import { formatDateTime, parseTime } from './time.js';
-import { Placeholder } from './widgets.js';
+import { classes, Placeholder, Problem } from './widgets.js';
+
+const formatMoment = (time) => (time ? formatDateTime(parseTime(time), false) : '?');
+
+const Table = ({ title, columns, children }) => html`
+  <h2>${title}</h2>
+  <table>
+    <thead><tr>${columns.map((name) => html`<th>${name}</th>`)}</tr></thead>
+    <tbody>${children}</tbody>
+  </table>
+`;
+
+function StoreRow({ row }) {
+  const isSilent =
+    !row.host_reachable && !['stopped', 'resigned', 'unreadable'].includes(row.state);
+  const downSince = row.xenstore_unreachable_since;
+  return html`
+    <tr class=${classes((isSilent || row.error) && 'bad')}>
+      <td>
+        ${
+          row.host === null || row.host === row.store
+            ? html`<a data-row href=${routeUrl('timeline', { host: row.store })}>${row.store}</a>`
+            : html`${row.store} <small>HA store on ${row.host}, term ${row.term}</small>`
+        }
+      </td>
+      <td>
+        <b>${isSilent ? 'unreachable' : row.state}</b>${' '}
+        <small>
+          ${row.error ?? (downSince && `Xenstore unreachable since ${formatMoment(downSince)}`)}
+        </small>
+      </td>
+      <td>${formatMoment(row.last_seen_time)}</td>
+      <td>${row.vms}</td>
+      <td>${row.xenstore_version}</td>
+    </tr>
+  `;
+}
+
+function PoolStatus() {
+  const { rows, error, isComplete } = useQuery('pool-status', {}, { isBackground: true });
+  const [stores, problems, [summary]] = ['pool_store/', 'pool_problem/', 'pool_summary/'].map(
+    (kind) => rows.filter((row) => row.schema.startsWith(kind)),
+  );
+  return html`
+    ${
+      summary &&
+      html`
+        <p class="note">${summary.message}. ${problems.length === 0 && 'No problems found.'}</p>
+      `
+    }
+    ${problems.map((problem) => html`<${Problem} ...${problem} />`)}
+    ${
+      stores.length === 0
+        ? html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No hosts." />`
+        : html`
+            <${Table} title="Hosts" columns=${['Host', 'State', 'Last seen', 'VMs', 'Version']}>
+              ${stores.map((row) => html`<${StoreRow} key=${row.store} row=${row} />`)}
+            <//>
+          `
+    }
+  `;
+}
+
+function VmRow({ row }) {
+  if (row.state === 'unreadable') {
+    return html`
+      <tr class="bad">
+        <td>?</td>
+        <td>${row.store} <small>unreadable</small></td>
+        <td colspan="3"><small>${row.error}</small></td>
+      </tr>
+    `;
+  }
+  const duplicates = row.duplicate_hosts.join(' and ');
+  return html`
+    <tr class=${classes(duplicates && 'bad')}>
+      <td>
+        <a data-row href=${routeUrl('timeline', { host: row.host, vm: row.uuid })}>
+          <b>${row.vm || `dom${row.domid}`}</b>
+        </a>${' '}
+        ${duplicates && html`<small>▲ also running on ${duplicates}</small>`}
+      </td>
+      <td>${row.host} ${!row.host_reachable && html`<small>unreachable</small>`}</td>
+      <td>dom${row.domid}</td>
+      <td>${formatMoment(row.start_time)}</td>
+      <td><small>${row.uuid}</small></td>
+    </tr>
+  `;
+}
 
 export function Hosts() {
-  const { rows, error, isComplete } = useQuery('pool');
+  const { rows, error, isComplete } = useQuery('pool', {}, { isBackground: true });
+  usePeriodicRefresh(true);
   return html`
     <div class="view hosts">
+      <${PoolStatus} />
       ${
         (error || rows.length === 0) &&
         html`
@@ -18,48 +109,9 @@ export function Hosts() {
       ${
         rows.length > 0 &&
         html`
-          <table>
-            <thead>
-              <tr><th>VM</th><th>Host</th><th>Domain</th><th>Started</th><th>UUID</th></tr>
-            </thead>
-            <tbody>
-              ${rows.map((row) =>
-                row.state === 'unreadable'
-                  ? html`
-                      <tr key=${row.store} class="bad">
-                        <td>?</td>
-                        <td>${row.store} <small>unreadable</small></td>
-                        <td colspan="3"><small>${row.error}</small></td>
-                      </tr>
-                    `
-                  : html`
-                      <tr key=${row.host + row.uuid}
-                        class=${row.duplicate_hosts.length > 0 ? 'bad' : ''}>
-                        <td>
-                          <b data-row tabindex="0">${row.vm}</b>
-                          ${
-                            row.duplicate_hosts.length > 0 &&
-                            html`${' '}
-                              <small>▲ also running on ${row.duplicate_hosts.join(' and ')}</small>
-                            `
-                          }
-                        </td>
-                        <td>
-                          ${row.host}${
-                            !row.host_reachable &&
-                            html`${' '}
-                              <small>unreachable</small>
-                            `
-                          }
-                        </td>
-                        <td>dom${row.domid}</td>
-                        <td>${formatDateTime(parseTime(row.start_time), false)}</td>
-                        <td><small>${row.uuid}</small></td>
-                      </tr>
-                    `,
-              )}
-            </tbody>
-          </table>
+          <${Table} title="VMs" columns=${['VM', 'Host', 'Domain', 'Started', 'UUID']}>
+            ${rows.map((row) => html`<${VmRow} key=${row.store ?? row.host + row.uuid} row=${row} />`)}
+          <//>
         `
       }
     </div>

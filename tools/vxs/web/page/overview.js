@@ -2,6 +2,7 @@
 // recently or are still waiting.
 import {
   isExternalRepository,
+  isOtherHost,
   isReport,
   streamRows,
   useHasPainted,
@@ -11,7 +12,7 @@ import {
 import { html, useEffect, useState } from './preact.js';
 import { formatDateTime, parseTime } from './time.js';
 import { VmCard, vmLabel, vmUrl } from './vms.js';
-import { formatCount, Menu } from './widgets.js';
+import { formatCount, Menu, Problem } from './widgets.js';
 
 const maxListedVms = 50;
 const problemNames = { failed: 'failed', unknown: 'unknown', in_progress: 'in progress' };
@@ -66,7 +67,10 @@ function describeHealth(connection, status, problems) {
       'Disconnected',
       'Reconnecting automatically. Check that vxs web and any SSH tunnel are still running',
     ];
+  if (connection === 'unavailable')
+    return ['critical', 'No copy', 'Cannot read the history of this host'];
   if (connection === 'connecting' || !status) return ['connecting', 'Connecting…', ''];
+  if (isOtherHost()) return ['repository', 'Copy', 'Showing a copy of the history of this host'];
   if (isReport()) return ['repository', 'Report', 'Showing a filtered part of a history'];
   if (isExternalRepository())
     return [
@@ -158,13 +162,6 @@ export function Overview({ connection, status }) {
       ${status && html`<${Figures} status=${status} />`}
       <${VmProblems} />
     </section>
-    ${problems.map(
-      ({ severity, message, advice }) => html`
-        <p class=${`note ${severity}`} role=${severity === 'critical' ? 'alert' : 'status'}>
-          <b>${message}</b>${' '}
-          ${advice}
-        </p>
-      `,
-    )}
+    ${problems.map((problem) => html`<${Problem} ...${problem} />`)}
   `;
 }

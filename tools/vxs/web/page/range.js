@@ -1,6 +1,6 @@
 // The time range that all views share, and its picker. The range is the `since` and `until` fields
 // of the URL. Each is any revision that vxs accepts, or absent for an open end.
-import { isExternalRepository } from './client.js';
+import { isSavedHistory } from './client.js';
 import { html, useContext } from './preact.js';
 import { navigate, urlWith } from './route.js';
 import {
@@ -65,7 +65,7 @@ export function RangePicker({ route }) {
   // A copy of a history may be old, so its presets count back from its last change.
   const end = parseTime(useContext(StatusContext)?.history?.time);
   const presetStart = (age) =>
-    isExternalRepository() && end ? new Date(resolve(age, end)).toISOString() : age;
+    isSavedHistory() && end ? new Date(resolve(age, end)).toISOString() : age;
   const inputValue = (revision) =>
     resolve(revision) ? formatDateTime(resolve(revision), false).replace(' ', 'T') : '';
   const submit = (event) => {

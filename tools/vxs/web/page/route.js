@@ -2,18 +2,18 @@
 // shared and the browser's Back button works.
 import { useEffect, useState } from './preact.js';
 
-const parseRoute = () => {
+export const parseRoute = () => {
   const [view, query = ''] = location.hash.replace(/^#\/?/, '').split('?');
   const params = new URLSearchParams(query);
   const fields = [...params.keys()].map((name) => [name, params.getAll(name).join()]);
   return { view: view || 'timeline', fields: Object.fromEntries(fields) };
 };
 
-/// Returns the URL of a view. Empty fields are omitted. The time range (`since` and `until`) is
-/// inherited from the current URL unless `fields` sets it, because it applies to all views.
+/// Returns the URL of a view. Empty fields are omitted. The host and the time range are
+/// inherited from the current URL unless `fields` sets them, because they apply to all views.
 export function routeUrl(view, fields = {}) {
-  const { since, until } = parseRoute().fields;
-  const nonEmpty = Object.entries({ since, until, ...fields }).filter(
+  const { host, since, until } = parseRoute().fields;
+  const nonEmpty = Object.entries({ host, since, until, ...fields }).filter(
     ([, value]) => (value ?? '') !== '',
   );
   const query = new URLSearchParams(nonEmpty).toString();

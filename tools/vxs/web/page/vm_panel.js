@@ -1,7 +1,7 @@
 // The panel for one VM. It shows `vxs why`: the verdict, the evidence and the next step, then a
 // waterfall for each operation, the devices and the recent changes.
 import { ChangeList, groupRepeats, NodeChanges } from './changes.js';
-import { useQuery } from './client.js';
+import { memberName, useQuery } from './client.js';
 import { html, useState } from './preact.js';
 import { rangeFields } from './range.js';
 import { routeUrl, urlWith } from './route.js';
@@ -164,6 +164,28 @@ function RecentChanges({ instance, vm, route }) {
   `;
 }
 
+/// The VM's migrations, with a link to its diagnosis on each host.
+function Itinerary({ uuid }) {
+  const { rows } = useQuery('pool-why', { vm: uuid }, { isBackground: true });
+  const { events = [], notes } = rows.find((row) => row.events) ?? {};
+  if (events.every(({ kind, host }) => host === events[0].host && kind !== 'departure'))
+    return null;
+  return html`
+    <h3>Across the pool</h3>
+    <ol class="steps itinerary">
+      ${events.map(
+        ({ time, host, instance, message }) => html`
+          <li>
+            ${time && html`<time>${formatDateTime(parseTime(time), false)}</time>`}
+            <a href=${routeUrl('timeline', { host, vm: instance })}>${message}</a>
+          </li>
+        `,
+      )}
+    </ol>
+    ${notes.map(({ message }) => html`<p class="muted">Note: ${message}</p>`)}
+  `;
+}
+
 /// `instance` is the result of `vxs why` for the VM argument `vm`, and `listed` that of `vxs vms`
 /// if it has been loaded.
 function Diagnosis({ instance, listed, vm, instances, route }) {
@@ -201,6 +223,7 @@ function Diagnosis({ instance, listed, vm, instances, route }) {
     }
     ${instance.notes.map(({ message }) => html`<p class="note">Note: ${message}</p>`)}
     ${instance.scope && html`<p class="muted">Scope: ${instance.scope}</p>`}
+    ${memberName() && instance.uuid && html`<${Itinerary} uuid=${instance.uuid} />`}
     ${operations.map(
       (operation, i) => html`
         <${Waterfall} key=${i} operation=${operation} findings=${findings}

@@ -23,6 +23,14 @@ export const collator = new Intl.Collator('en', { numeric: true });
 /// Joins the class names that are not false, null or undefined.
 export const classes = (...names) => names.filter(Boolean).join(' ');
 
+/// A problem from `vxs status` or `vxs pool status`.
+export const Problem = ({ severity, message, advice }) => html`
+  <p class=${`note ${severity}`} role=${severity === 'critical' ? 'alert' : 'status'}>
+    <b>${message}</b>${' '}
+    ${advice}
+  </p>
+`;
+
 /// A panel next to the main view. On narrow screens it covers the view.
 export function Panel({ title, close, kind, tools, children }) {
   return html`
