@@ -33,6 +33,7 @@ vxs_library(vxs_tool
     context/daemon_state.cc
     context/ha_member.cc
     context/history_command.cc
+    context/history_copy.cc
     context/history_sync.cc
     context/live_store.cc
     context/location.cc
@@ -82,6 +83,9 @@ vxs_library(vxs_tool
     diagnosis/investigator.cc
     diagnosis/orphans.cc
     diagnosis/shared_disks.cc
+    pool/itinerary.cc
+    pool/itinerary_format.cc
+    pool/vm_search.cc
     health/health_snapshot.cc
     health/history_reach.cc
     health/metrics_text.cc

@@ -39,6 +39,31 @@ void initialise_libgit2_without_entropy() {
   }).join();
 }
 
+Result<void> select_source(CommonOptions& common, const Needs& needs, Source& source) {
+  if (!common.host.empty()) {
+    const Location own = VXS_TRY(source.configured_location());
+    common.names_own_host = common.host == own.host_name;
+    if (common.names_own_host) common.host.clear();
+  }
+  VXS_TRY(accept_source_options(common, needs));
+  if (needs.modifies) return source.read_files();
+  return common.host.empty() ? Result<void>() : source.request_copy();
+}
+
+/// Every answer from a copy states its age, including "nothing matched".
+int run_command(const Command& command, Context& context) {
+  const auto& copy = context.source.copy();
+  if (copy && !context.json()) copy->print_note();
+  const int exit_code = command.action(context);
+  if (!copy || !context.json()) return exit_code;
+  if (exit_code == kExitOk || context.out.has_output()) {
+    context.out.write(copy->json_note());
+  } else {
+    copy->print_note();
+  }
+  return exit_code;
+}
+
 }  // namespace
 }  // namespace vxs::tools
 
@@ -57,9 +82,8 @@ int main(int argc, char** argv) {
     const Needs needs = command.needs();
     Source source(common, needs);
     Context context{common, out, source};
-    auto accepted = accept_source_options(common, needs);
-    if (accepted && needs.modifies) accepted = source.read_files();
-    exit_code = accepted ? command.action(context) : report(context, accepted.error());
+    const auto accepted = select_source(common, needs, source);
+    exit_code = accepted ? run_command(command, context) : report(context, accepted.error());
     // Omit the usage line for JSON consumers and for errors in the choice of the source.
     if (exit_code == kExitUsage && !context.json() && accepted && !source.has_rejected_files()) {
       std::cerr << usage;

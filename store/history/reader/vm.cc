@@ -523,12 +523,19 @@ Result<std::vector<DomainInstance>> find_vms_by_uuid(const Repository& repositor
   return instances;
 }
 
+bool is_vm_name_or_uuid(std::string_view text) {
+  const auto spec = parse_vm_spec(text, true);
+  return spec && !spec->domid && spec->revision.empty();
+}
+
 Result<bool> mentions_vm(const Repository& repository, std::string_view text) {
   const auto head = VXS_TRY(repository.main_head());
-  const auto found = find_by_spec(repository, head, text, parse_vm_spec(text, false), true);
-  if (found || found.error().kind == Error::Kind::kInvalid) return true;  // It may be ambiguous.
-  if (found.error().kind == Error::Kind::kNotFound) return false;
-  return tl::unexpected(found.error());
+  for (const std::string& name : {std::string(text), std::string(text).append(kIncomingSuffix)}) {
+    const auto found = find_by_spec(repository, head, name, parse_vm_spec(name, false), true);
+    if (found || found.error().kind == Error::Kind::kInvalid) return true;  // It may be ambiguous.
+    if (found.error().kind != Error::Kind::kNotFound) return tl::unexpected(found.error());
+  }
+  return false;
 }
 
 const std::string& VmLabels::name(const HistoryCommit& commit, DomId domid) {

@@ -50,8 +50,15 @@ struct DomainInstance {
                                                                    const ObjectId& as_of,
                                                                    std::string_view uuid);
 
-/// Returns whether any domain on `main` has had this name or UUID. Errors: kIo, kDamaged.
+/// Returns whether `text` has neither a domid nor a revision, and so means the same on any host.
+[[nodiscard]] bool is_vm_name_or_uuid(std::string_view text);
+
+/// Returns whether any domain on `main` has had this name or UUID, including the destination of a
+/// failed migration. Errors: kIo, kDamaged.
 [[nodiscard]] Result<bool> mentions_vm(const Repository& repository, std::string_view text);
+
+/// xl appends this to the name of the destination of a migration.
+inline constexpr std::string_view kIncomingSuffix = "--incoming";
 
 /// The VM that a domain belongs to. During a migration, xenopsd gives each of the two domains a
 /// temporary UUID, and stores the VM's own in /vm/TEMPORARY/final-uuid for the destination and in

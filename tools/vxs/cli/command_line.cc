@@ -37,6 +37,8 @@ void add_global_options(CLI::App& app, GlobalOptions& globals) {
                  "Read this history repository, such as a clone, or a report file (default: "
                  "$VXS_REPOSITORY, or the daemon's)")
       ->type_name("DIR");
+  app.add_option("--host", common.host, "Read the history of this host of the pool, alive or dead")
+      ->type_name("NAME");
   app.add_flag("--trust-index", common.trust_index,
                "Use the index of a copy, which is faster; check it with vxs fsck first");
   app.add_option("--color", colour,

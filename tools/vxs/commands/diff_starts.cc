@@ -251,7 +251,7 @@ int diff_starts(Context& context, const std::string& first_vm, const std::string
   bool is_current = false;
   const auto repository = open_history(context, &is_current);
   if (!repository) return report(context, repository.error());
-  const auto investigator = Investigator::open(context.common, *repository, is_current);
+  const auto investigator = Investigator::open(context, *repository, is_current);
   if (!investigator) return report(context, investigator.error());
   const auto first = investigator->find(first_vm);
   if (!first) return report(context, first.error());

@@ -37,7 +37,12 @@ class ProblemReporter {
 
   void add(std::string_view component, const reader::Finding& finding) {
     if (++problem_count_ > kMaxPrinted) return;
-    const std::string advice = with_source(context_.common, finding.advice, advice_subject_);
+    const std::string advice =
+        with_source(context_.common,
+                    context_.source.copy() ? "the damage may be only in this machine's copy; "
+                                             "repeat the check on another holder, or run 'vxs fsck'"
+                                           : finding.advice,
+                    advice_subject_);
     if (context_.json()) {
       context_.out.write(json_line(
           "fsck_problem",
@@ -140,7 +145,7 @@ int run(Context& context, const FsckOptions& options) {
   ProblemReporter reporter(context, *location);
   // A clone has no journal.
   bool has_journal = false;
-  if (context.common.repository.empty() || !context.common.state_dir.empty() ||
+  if (!context.common.names_copy() || !context.common.state_dir.empty() ||
       !options.journal_dir.empty()) {
     const auto checked =
         select_journal_dir(context, *location, options).and_then([&](const std::string& directory) {

@@ -133,7 +133,8 @@ int run(Context& context, const GitOptions& options) {
   CommonOptions common = context.common;
   if (options.names_repository()) common.repository = std::exchange(arguments.back(), ".");
   Source source(common, kReadsHistory);
-  const auto repository = open_history({common, context.out, source});
+  const auto repository =
+      open_history({common, context.out, options.names_repository() ? source : context.source});
   if (!repository) return report(context, repository.error());
   arguments.insert(arguments.begin(),
                    {"bash", "--norc", "-c", kGitAsOwner, "vxs", repository->path()});

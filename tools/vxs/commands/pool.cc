@@ -10,6 +10,7 @@
 #include "daemon/client/pool_queries.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/replicator_program.hh"
 
 namespace vxs::tools {
 namespace {
@@ -26,23 +27,16 @@ Needs pool_needs(const std::vector<std::string>& arguments) {
 }
 
 int run(Context& context, const PoolOptions& options) {
-  constexpr const char* kProgram = "vxenstored-replicate";
-  std::vector<std::string> args = source_arguments(context.common, Subject::kPool);
-  args.insert(args.begin(), kProgram);
-  args.emplace_back("pool");
+  std::vector<std::string> args = prepare_pool_command(context.common);
   if (context.json()) args.emplace_back("--json");
   args.insert(args.end(), options.arguments.begin(), options.arguments.end());
   std::vector<char*> argv;
   argv.reserve(args.size() + 1);
   for (std::string& arg : args) argv.push_back(arg.data());
   argv.push_back(nullptr);
-  // /usr/sbin is usually not in an unprivileged user's PATH.
-  const char* const path = std::getenv("PATH");
-  setenv("PATH", ((path == nullptr ? "/usr/bin:/bin" : path) + std::string(":/usr/sbin")).c_str(),
-         1);
-  execvp(kProgram, argv.data());
-  Error error = os_error("cannot execute", kProgram, errno).value();
-  error.hint = std::string("vxs pool needs ") + kProgram +
+  execvp(kReplicatorProgram, argv.data());
+  Error error = os_error("cannot execute", kReplicatorProgram, errno).value();
+  error.hint = std::string("vxs pool needs ") + kReplicatorProgram +
                ", which is packaged separately because it depends on gRPC";
   print_error(error);
   return kExitUnavailable;

@@ -128,7 +128,7 @@ class ReportWriter {
 
   Result<void> run() {
     VXS_TRY(check_replaceable(options_.output));
-    const bool describes_host = context_.common.repository.empty();
+    const bool describes_host = !context_.common.names_copy();
     if (auto read = read_history(); !read) {
       // A fault of the history is itself worth reporting.
       const Error::Kind kind = read.error().kind;
@@ -162,7 +162,7 @@ class ReportWriter {
     VXS_TRY(repository.main_head());
     has_commits_ = true;
     const auto investigator =
-        VXS_TRY(Investigator::open(context_.common, repository, is_current, options_.until));
+        VXS_TRY(Investigator::open(context_, repository, is_current, options_.until));
     reader::LogFilter range;
     VXS_TRY(set_range(repository, options_.since, options_.until, range));
     const reader::CommitHead& last = investigator.head();

@@ -579,6 +579,8 @@ std::string foreign_history_error(const Location& location, const Result<client:
 }
 
 int run(Context& context, const RestoreOptions& options) {
+  if (!context.common.host.empty())
+    return report(context, refuse_host(context.common, "this command needs the live store"));
   const auto location = context.source.location();
   if (!location) return report(context, location.error());
   // Without a reply, the history cannot be checked, and the transaction would block.

@@ -356,14 +356,16 @@ Result<void> write_history_summary(Context& context, const reader::Repository& r
     context.out.write(text + '\n');
   };
   const char* const kind = is_live ? "being recorded" : "a copy";
-  row("history",
-      fmt::format("{} in {}", source.is_ingested() ? "ingested" : kind, context.common.repository));
+  const auto& copy = context.source.copy();
+  row("history", fmt::format("{} in {}", source.is_ingested() ? "ingested" : kind,
+                             copy ? copy->directory : context.common.repository));
   row("first change", describe(oldest.seq, oldest.time_us) +
                           (oldest.is_boundary ? "; older history is missing" : ""));
   row("last change", describe(history.seq, history.time_us));
   row("size", format_size(history.size_bytes));
-  row("", fmt::format("Run '{} status' for the status of this host.",
-                      command_prefix(context.common, Subject::kHost)));
+  row("", copy ? with_source(context.common, "Run 'vxs pool status' for the health of the hosts.")
+               : fmt::format("Run '{} status' for the status of this host.",
+                             command_prefix(context.common, Subject::kHost)));
   return {};
 }
 
@@ -378,7 +380,7 @@ Json empty_status_json(const CommonOptions& common) {
   return json;
 }
 
-/// Describes only the history that --repository selects. This host's problems do not apply to it.
+/// Describes only the history that -R or --host selects. This host's problems do not apply to it.
 Result<void> print_repository_status(Context& context, const StatusOptions& options) {
   bool is_live = false;
   const auto repository = VXS_TRY(open_history(context, &is_live));
@@ -414,7 +416,7 @@ Json problems_json(const std::vector<Problem>& problems) {
 }
 
 int run(Context& context, const StatusOptions& options) {
-  if (options.history || !context.common.repository.empty()) {
+  if (options.history || context.common.names_copy()) {
     const auto printed =
         options.history ? print_history_status(context) : print_repository_status(context, options);
     return printed ? kExitOk : report(context, printed.error());

@@ -186,7 +186,8 @@ Result<void> print_history_status(Context& context) {
   // A clone has no list of epochs, but the notes of other commands refer to these rows.
   if (!measured && !context.json()) write_missing_periods(context.out, missing);
   const auto reach = VXS_TRY(std::move(measured));
-  const auto preview = preview_limits(reach, location, repository);
+  const bool is_copy = context.source.copy().has_value();  // Its host's settings are unknown.
+  const auto preview = is_copy ? std::nullopt : preview_limits(reach, location, repository);
   if (context.json()) {
     Json json = retention_json(reach, location, preview);
     json["missing"] = missing_periods_json(missing);
@@ -194,7 +195,7 @@ Result<void> print_history_status(Context& context) {
   } else {
     write_retention_text(context.out, reach, location);
     write_missing_periods(context.out, missing);
-    write_expiry_preview(context.out, reach.usage, preview);
+    if (!is_copy) write_expiry_preview(context.out, reach.usage, preview);
   }
   return {};
 }

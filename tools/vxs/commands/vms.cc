@@ -309,7 +309,7 @@ int run(Context& context, const VmsOptions& options) {
                              });
     return printed ? kExitOk : report(context, printed.error());
   }
-  const auto investigator = Investigator::open(context.common, *repository, is_current, options.at);
+  const auto investigator = Investigator::open(context, *repository, is_current, options.at);
   if (!investigator) return report(context, investigator.error());
   const auto result = VmLister(context, options, *repository, *investigator).run();
   return result ? kExitOk : report(context, result.error());

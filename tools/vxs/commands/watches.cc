@@ -326,7 +326,7 @@ Result<void> list_recorded_watches(Context& context, const WatchesOptions& optio
 
 int run(Context& context, const WatchesOptions& options) {
   if (!options.path.empty() && options.author.empty() && options.revision.empty() && !options.all &&
-      context.common.repository.empty()) {
+      !context.common.names_copy()) {
     return list_live_watches(context, options);
   }
   const auto result = list_recorded_watches(context, options);

@@ -3,7 +3,6 @@
 #include <pwd.h>
 #include <unistd.h>
 
-#include <array>
 #include <cstdlib>
 #include <filesystem>
 #include <string>
@@ -14,6 +13,7 @@
 #include "store/history/git/commit_object.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/output/json.hh"
 #include "tools/vxs/web/access.hh"
 #include "tools/vxs/web/listen.hh"
@@ -29,12 +29,6 @@ struct WebOptions {
 /// Local port of the suggested SSH tunnel if the server listens on a Unix socket.
 constexpr int kDefaultTunnelPort = 8642;
 
-std::string local_hostname() {
-  std::array<char, 256> name{};
-  ::gethostname(name.data(), name.size() - 1);
-  return name.data();
-}
-
 /// Returns the host that wrote the newest commit, or "" if the history does not name one.
 std::string recorded_hostname(const reader::Repository& repository) {
   const auto head = repository.main_head();
@@ -45,14 +39,16 @@ std::string recorded_hostname(const reader::Repository& repository) {
 }
 
 /// Returns the host whose history the page shows. Fails if the history is unreadable.
-Result<std::string> displayed_hostname(const Context& context) {
+Result<std::string> displayed_hostname(const Context& context, const Location& location) {
   const auto repository = VXS_TRY(open_history(context));
-  return context.common.repository.empty() ? local_hostname() : recorded_hostname(repository);
+  if (!context.common.host.empty()) return context.common.host;
+  return context.common.repository.empty() ? location.host_name : recorded_hostname(repository);
 }
 
 /// Returns the start of the command line for the vxs subprocesses that serve API requests. They
 /// inherit the global options of this process.
-std::vector<std::string> subprocess_args(const CommonOptions& common) {
+std::vector<std::string> subprocess_args(CommonOptions common) {
+  common.host.clear();  // Each query has its own.
   // The page shows the commands that they suggest, which the user may paste into any shell.
   auto args = source_arguments(with_absolute_paths(common), Subject::kHistory);
   args.insert(args.begin(), {"vxs", "--json", "--color=never"});
@@ -63,23 +59,29 @@ std::vector<std::string> subprocess_args(const CommonOptions& common) {
 /// therefore no runtime directory. A private daemon usually runs on a workstation too.
 std::string default_listen_address(const CommonOptions& common, const Location& location) {
   const bool is_host =
-      common.repository.empty() && location.runtime_dir == config::kHostRuntimeDirectory;
+      !common.names_copy() && location.runtime_dir == config::kHostRuntimeDirectory;
   return is_host ? location.runtime_dir + "/web.socket" : "127.0.0.1:0";
 }
 
+bool can_select_hosts(const CommonOptions& common, const Location& location) {
+  return !common.host.empty() ||
+         (location.is_in_pool && !common.names_history() && !read_ha_member(location.socket));
+}
+
 /// Returns the part of the URL that tells the page which kind of history it shows.
-const char* source_parameter(const CommonOptions& common) {
+std::string source_parameter(const CommonOptions& common, const Location& location) {
+  if (can_select_hosts(common, location)) return "&member=" + location.host_name;
   if (common.repository.empty()) return "";
   std::error_code ignored;
   return std::filesystem::is_regular_file(common.repository, ignored) ? "&copy=report" : "&copy=1";
 }
 
-void print_instructions(Context& context, const web::Listener& listener, const std::string& host,
-                        const std::string& token) {
+void print_instructions(Context& context, const Location& location, const web::Listener& listener,
+                        const std::string& host, const std::string& token) {
   const int port = listener.port == 0 ? kDefaultTunnelPort : listener.port;
   // The token goes in the URL fragment, which browsers do not send to the server.
   const std::string url = fmt::format("http://localhost:{}/#host={}{}&token={}", port, host,
-                                      source_parameter(context.common), token);
+                                      source_parameter(context.common, location), token);
   const passwd* const user = ::getpwuid(::geteuid());
   const std::string ssh =
       fmt::format("ssh -CN -L {}:{} {}@{}", port,
@@ -103,7 +105,7 @@ int run(Context& context, const WebOptions& options) {
   if (!location) return report(context, location.error());
   // Fail before printing the URL if the history is unreadable, because the web UI could only show
   // that error.
-  const auto host = displayed_hostname(context);
+  const auto host = displayed_hostname(context, *location);
   if (!host) return report(context, host.error());
   // A query that is still connecting to a hung daemon has changed this variable (open_store.cc).
   ::setenv("XENSTORED_PATH", location->socket.c_str(), 1);
@@ -116,8 +118,9 @@ int run(Context& context, const WebOptions& options) {
   // Lower the priority, so that the web UI does not take CPU time from the daemon and the guests.
   constexpr int kNiceIncrement = 10;
   (void)!::nice(kNiceIncrement);
-  web::Server server(std::move(listener->socket), token, subprocess_args(context.common));
-  print_instructions(context, *listener, *host, token);
+  web::Server server(std::move(listener->socket), token, subprocess_args(context.common),
+                     can_select_hosts(context.common, *location) ? *host : "");
+  print_instructions(context, *location, *listener, *host, token);
   server.run();
   if (!listener->path.empty()) ::unlink(listener->path.c_str());
   return kExitOk;
@@ -136,7 +139,8 @@ Command web_command() {
   command
       .add("--listen", &options.listen,
            "Listen on this port of 127.0.0.1 (0: any free port) or on this Unix socket "
-           "(default: web.socket in /run/vxenstored; with --repository or a private daemon, any "
+           "(default: web.socket in /run/vxenstored; with --repository, --host or a private "
+           "daemon, any "
            "free port)")
       .takes("PORT|SOCKET")
       .normalised_by(web::with_loopback_host);

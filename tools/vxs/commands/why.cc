@@ -27,6 +27,7 @@
 #include "tools/vxs/diagnosis/orphans.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
+#include "tools/vxs/pool/itinerary_format.hh"
 
 namespace vxs::tools {
 namespace {
@@ -106,8 +107,30 @@ std::string zombie_note(const Context& context, std::string_view subject) {
                      fmt::format("Xen has not freed {}; run 'vxs status' for advice", subject));
 }
 
+/// A VM that existed at the end of a stale copy may be running or not. With --host, the question is
+/// about that history, so the verdict stands.
+void account_for_silence(const Context& context, diagnosis::Diagnosis& diagnosis,
+                         bool is_pool_wide) {
+  const auto& copy = context.source.copy();
+  if (!copy || !copy->is_stale() || diagnosis.vm.ended_at) return;
+  if (!is_pool_wide || diagnosis.verdict() == Verdict::kFailed) {
+    diagnosis.notes.push_back("this is the last known state: " + copy->describe_silence());
+    return;
+  }
+  diagnosis.findings.insert(
+      diagnosis.findings.begin(),
+      {.cause = diagnosis::Cause::kHistoryIncomplete,
+       .verdict = Verdict::kUnknown,
+       .headline = "was last seen " + diagnosis.describe_state(),
+       .message = copy->describe_silence(),
+       .hint = "Check whether the VM is still running before you start it elsewhere",
+       .at = {.time_us = diagnosis.vm.until_us, .actor = {}}});
+}
+
+/// `found_on` is the other host on which a search of the pool has found the VM.
 Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
-                           const WhyOptions& options, const std::set<DomId>& zombies) {
+                           const WhyOptions& options, const std::set<DomId>& zombies,
+                           const std::string& found_on = "") {
   Instance instance = VXS_TRY(find_instance(investigator, options.vm));
   diagnosis::Diagnosis& diagnosis = instance.diagnosis;
   if (zombies.contains(diagnosis.vm.domid) && !diagnosis.vm.ended_by_host_reboot) {
@@ -120,6 +143,7 @@ Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
         VXS_TRY(select_devices(diagnosis, fmt::format("{}", fmt::join(options.device, " "))));
     diagnosis.restrict_to(devices);
   }
+  if (options.at.empty()) account_for_silence(context, diagnosis, !found_on.empty());
   SpanMedians medians;
   if (context.json() ? !diagnosis.operations.empty() : may_have_slow_span(diagnosis))
     medians = VXS_TRY(investigator.span_medians(&instance));
@@ -127,9 +151,38 @@ Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
   if (context.json()) {
     context.out.write(json_line("diagnosis", diagnosis_json(diagnosis, medians, dependents)));
   } else {
-    write_explanation(context.out, diagnosis, medians, dependents, !options.device.empty());
+    write_explanation(context.out, diagnosis, medians, dependents, !options.device.empty(),
+                      found_on);
   }
   return diagnosis.verdict();
+}
+
+Result<Verdict> explain_vm_in_pool(Context& context, const Result<Investigator>& local,
+                                   WhyOptions options, const std::set<DomId>& zombies) {
+  const VmSearch search = VXS_TRY(search_pool(context, local, options.vm, options.at));
+  if (search.stays.empty()) {
+    write_itinerary(context, {}, search);
+    if (local) return explain_vm(context, *local, options, zombies);  // reports the usual error
+    if (search.copies.empty()) return tl::unexpected(local.error());
+    return not_found(fmt::format("cannot find VM '{}' on the other hosts", options.vm));
+  }
+  const Itinerary itinerary = build_itinerary(search.stays);
+  const Stay& subject = *itinerary.subject;
+  options.vm = subject.operand;
+  Verdict verdict = Verdict::kUnknown;
+  if (subject.copy) {
+    const auto explain = [&](Context& remote, const Investigator& investigator) -> Result<void> {
+      verdict = VXS_TRY(explain_vm(remote, investigator, options, {}, subject.host));
+      return {};
+    };
+    VXS_TRY(investigate_copy(context, *subject.copy, options.at, explain));
+  } else {
+    verdict = VXS_TRY(explain_vm(context, *local, options, zombies));
+  }
+  write_itinerary(context, itinerary, search);
+  // The VM is, or may be, on a host whose history does not show it.
+  const bool is_elsewhere = subject.vm().migrated_out_at || search.is_listed_elsewhere;
+  return is_elsewhere && verdict == Verdict::kHealthy ? Verdict::kUnknown : verdict;
 }
 
 /// Lists the VMs that failed recently or are waiting now.
@@ -284,14 +337,18 @@ class HostOverview {
 int run(Context& context, const WhyOptions& options) {
   bool is_current = false;
   const auto repository = open_history(context, &is_current);
-  if (!repository) return report(context, repository.error());
-  const auto investigator = Investigator::open(context.common, *repository, is_current, options.at);
-  if (!investigator) return report(context, investigator.error());
+  const auto investigator = repository.and_then([&](const reader::Repository& opened) {
+    return Investigator::open(context, opened, is_current, options.at);
+  });
+  const bool is_pool_wide = should_search_pool(context, options.vm, options.at);
+  if (!investigator && !is_pool_wide) return report(context, investigator.error());
   const auto zombies = is_current && options.at.empty() ? find_zombies(context) : std::set<DomId>();
-  const auto verdict = options.vm.empty()
-                           ? HostOverview(context, *repository, *investigator, options.at)
-                                 .run(options.since, !zombies.empty())
-                           : explain_vm(context, *investigator, options, zombies);
+  const auto verdict = [&] {
+    if (is_pool_wide) return explain_vm_in_pool(context, investigator, options, zombies);
+    if (!options.vm.empty()) return explain_vm(context, *investigator, options, zombies);
+    return HostOverview(context, *repository, *investigator, options.at)
+        .run(options.since, !zombies.empty());
+  }();
   if (verdict) return exit_code_of(*verdict);
   // A script must be able to tell a VM that failed from one that cannot be found.
   const int exit_code = report(context, verdict.error());
@@ -305,7 +362,8 @@ Command why_command() {
       "why",
       "Explain why a VM or one of its devices does not work\n\n"
       "Prints the verdict, the evidence and the next thing to check. Without a VM, lists the VMs "
-      "that failed recently or are waiting now.\n\n"
+      "that failed recently or are waiting now. In a pool, finds a VM by its name or UUID on any "
+      "host, and follows it through its migrations.\n\n"
       "Exits with status 0 if the VM is healthy, 1 if it failed, 4 if an operation is in progress, "
       "and 5 if the answer is unknown or the VM is not in the history.");
   WhyOptions& options = command.runs<WhyOptions>(run);

@@ -3,9 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <memory>
 #include <optional>
 #include <set>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -81,13 +83,19 @@ class LogPrinter {
     }
     std::uint64_t limit = style_.limit != 0 || query_.has_start ? style_.limit : kFollowBacklog;
     HistoryWatcher watcher(repository_.path());
+    if (context_.source.copy() && context_.json())
+      context_.out.write(context_.source.copy()->json_note());
     while (context_.out.is_open()) {
       const auto head = repository_.refresh().and_then([&] { return repository_.main_head(); });
       if (!head && head.error().kind != Error::Kind::kNotFound) {
         return tl::make_unexpected(head.error());
       }
       if (head) VXS_TRY(catch_up(cursors, std::exchange(limit, 0)));
-      if (context_.out.is_open()) watcher.wait();
+      if (context_.source.copy()) {
+        VXS_TRY(wait_for_copy());
+      } else if (context_.out.is_open()) {
+        watcher.wait();
+      }
     }
     return {};
   }
@@ -119,6 +127,26 @@ class LogPrinter {
     reader::LogFilter filter;  ///< selects the entries after `head`
     store::ObjectId head;
   };
+
+  /// A machine that is not a holder updates a copy only on request. Reports when the host falls
+  /// silent, and when it returns.
+  Result<void> wait_for_copy() {
+    context_.out.flush();
+    if (!context_.out.is_open()) return {};
+    const HistoryCopy before = *context_.source.copy();
+    std::this_thread::sleep_for(std::chrono::seconds(2));
+    VXS_TRY(context_.source.request_copy());
+    const HistoryCopy& copy = *context_.source.copy();
+    if (copy.directory != before.directory || copy.record.seq < before.record.seq)
+      return with_hint(io_error(copy.host + " has replaced its history"), "repeat the command");
+    if (copy.is_stale() == before.is_stale()) return {};
+    if (context_.json()) {
+      context_.out.write(copy.json_note());
+    } else {
+      copy.print_note();
+    }
+    return {};
+  }
 
   Result<void> start_at(const store::ObjectId& head) {
     auto commit = VXS_TRY(reader::read_commit(repository_, head));

@@ -108,10 +108,14 @@ Result<reader::Repository> open_repository(const std::string& path,
 
 Result<reader::Repository> open_history(const Context& context, bool* is_current) {
   const auto location = VXS_TRY(context.source.location());
-  const auto member =
-      context.common.repository.empty() ? read_ha_member(location.socket) : std::nullopt;
+  const auto member = context.common.names_copy() ? std::nullopt : read_ha_member(location.socket);
   bool is_copy = false, is_synced = false;
-  if (member && !member->is_serving()) {
+  if (member && !member->is_serving() && store::read_copy_record(location.history_dir)) {
+    const auto copy =
+        HistoryCopy::read(location.runtime_dir, "the HA store", {location.history_dir, ""});
+    copy.print_note();
+    if (context.json()) context.out.add_footer(copy.json_note());
+  } else if (member && !member->is_serving()) {
     print_error(fmt::format(
         "warning: the local history may be stale, because this host does not serve the HA store "
         "({}){}",
@@ -135,11 +139,13 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   // Each week adds a pack, and libgit2 would keep a descriptor for each one.
   git_libgit2_opts(GIT_OPT_SET_MWINDOW_FILE_LIMIT, std::size_t{512});
   using Index = reader::Repository::Index;
-  const bool is_trusted = location.is_own_history || context.common.trust_index;
+  // This machine has built the index of a pool's copy. Its age is known, and main() reports it.
+  const bool is_followed = context.source.copy().has_value();
+  const bool is_trusted = location.is_own_history || is_followed || context.common.trust_index;
   auto repository =
       open_repository(location.history_dir, is_trusted ? Index::kTrusted : Index::kIgnored);
-  if (repository && is_copy) repository->mark_as_copy();
-  if (repository && !is_synced) repository->set_end_reporter(note_history_end);
+  if (repository && is_copy && !is_followed) repository->mark_as_copy();
+  if (repository && !is_synced && !is_followed) repository->set_end_reporter(note_history_end);
   if (is_current != nullptr) *is_current = is_synced;
   if (!repository) return repository;
   if (const std::string limits = is_synced ? "" : describe_report(*repository); !limits.empty())

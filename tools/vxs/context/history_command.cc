@@ -10,6 +10,7 @@
 #include "daemon/client/query/queries.hh"
 #include "store/base/error_text.hh"
 #include "store/base/result.hh"
+#include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
@@ -36,6 +37,15 @@ tl::unexpected<Error> daemon_required(const Error& error) {
   return with_hint(error, "start vxenstored first, because only the daemon can modify the history");
 }
 
+Result<void> check_is_not_standby(const Location& location) {
+  const auto member = read_ha_member(location.socket);
+  if (!member || member->is_serving()) return {};
+  return with_hint(io_error("cannot modify the history: this host does not serve the HA store (" +
+                            describe_ha_member(*member) + ')'),
+                   "run this command on the leader" +
+                       (member->has_leader() ? ", " + member->leader.value_or("") : ""));
+}
+
 Result<std::string> send_history_request(const Location& location,
                                          const std::vector<std::string>& args) {
   std::string arguments;
@@ -54,6 +64,7 @@ Result<void> check_history_reply(std::string_view reply, Error::Kind fallback) {
 }  // namespace
 
 Result<void> run_history_command(const Location& location, const std::vector<std::string>& args) {
+  VXS_TRY(check_is_not_standby(location));
   const auto command_id = VXS_TRY(send_history_request(location, args));
   // Version 0.3.0 sends no kind. It fails at once only if it has no history, and otherwise mostly
   // because it rejects the command.
@@ -77,6 +88,7 @@ Result<void> run_history_command(const Location& location, const std::vector<std
 }
 
 Result<void> check_daemon_writes_history(const Location& location) {
+  VXS_TRY(check_is_not_standby(location));
   const auto daemon = client::query_daemon_status(direct_daemon_socket(location));
   if (!daemon) return daemon_required(daemon.error());
   const std::string repository = daemon->history_repository.value_or("");

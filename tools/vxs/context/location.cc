@@ -1,8 +1,10 @@
 #include "tools/vxs/context/location.hh"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <deque>
 #include <filesystem>
@@ -51,12 +53,16 @@ Result<void> check_daemon_is_local(const std::string& socket) {
                   *domid));
 }
 
-bool has_etcd_endpoints(const config::ConfigFiles& files) {
+/// Reads the settings that only the replicator validates.
+void read_pool_settings(const config::ConfigFiles& files, Location& location) {
+  location.host_name = local_hostname();
   const auto assignments = config::list_assignments(files);
-  return assignments && std::ranges::any_of(*assignments, [](const config::Assignment& entry) {
-           return entry.key == "replication.etcd" && entry.overridden_at.empty() &&
-                  !entry.values.empty();
-         });
+  if (!assignments) return;
+  for (const config::Assignment& entry : *assignments) {
+    if (!entry.overridden_at.empty() || entry.values.empty()) continue;
+    if (entry.key == "replication.etcd") location.is_in_pool = true;
+    if (entry.key == "replication.name") location.host_name = entry.values.front();
+  }
 }
 
 Result<config::Config> read_configuration(const CommonOptions& common, InvalidFiles invalid_files) {
@@ -126,6 +132,12 @@ Result<void> check_plain_files(const std::string& repository) {
 
 }  // namespace
 
+std::string local_hostname() {
+  std::array<char, 256> name{};
+  ::gethostname(name.data(), name.size() - 1);
+  return name.data();
+}
+
 Source::Source(const CommonOptions& common, const Needs& needs)
     : Source(common, needs.modifies ? InvalidFiles::kReject : InvalidFiles::kWarn,
              needs.subject == Subject::kHistory && !needs.modifies ? kSyncTimeout
@@ -143,6 +155,8 @@ Result<void> Source::read_files() {
 
 const Result<client::Status>& Source::daemon() {
   if (daemon_) return *daemon_;
+  if (!common_.host.empty())
+    return daemon_.emplace(refuse_host(common_, "this command needs the running daemon"));
   return daemon_.emplace(read_files().and_then(
       [this] { return query_local_daemon((*config_)->socket_path, timeout_); }));
 }
@@ -153,6 +167,23 @@ Result<Location> Source::location(StateDirAccess access) {
 
 Result<Location> Source::configured_location(StateDirAccess access) {
   return locate(access, nullptr);
+}
+
+Result<void> Source::request_copy() {
+  const Location own = VXS_TRY(configured_location());
+  if (read_ha_member(own.socket)) {
+    return invalid("cannot use --host with the HA store: it has one history for all hosts",
+                   "omit --host, or run 'unset XENSTORED_PATH'");
+  }
+  auto copy = HistoryCopy::request({own.socket, own.copies_dir}, common_.host);
+  if (!copy && !own.is_in_pool) {
+    return with_hint(
+        io_error(
+            fmt::format("cannot read the history of {}: this host is not in a pool", common_.host)),
+        "run the command there, or read a clone of its history with --repository");
+  }
+  copy_ = VXS_TRY(std::move(copy));
+  return {};
 }
 
 Result<std::string> Source::selected_repository() {
@@ -182,6 +213,12 @@ Result<Location> Source::locate(StateDirAccess access, const Result<client::Stat
   } else if (reply != nullptr && client::is_unresponsive_error(reply->error())) {
     if (auto path = read_text(config::history_path_file(config.socket_path)))
       reported_history = *std::move(path);
+  } else if (const auto member = read_ha_member(config.socket_path);
+             member && !member->error &&
+             (common_.state_dir.empty() || is_same_directory(common_.state_dir, kHaStateDir)) &&
+             read_text(config::history_path_file(config.socket_path))) {
+    // A standby has no daemon, so its replicator publishes the path.
+    reported_history = read_text(config::history_path_file(config.socket_path)).value_or("");
   } else if (access == StateDirAccess::kAllow &&
              (!common_.state_dir.empty() || is_default_ha_socket(config.socket_path))) {
     // Prefer a history in that directory, which may be a copy, to this host's history in memory.
@@ -204,11 +241,19 @@ Result<Location> Source::locate(StateDirAccess access, const Result<client::Stat
   found.socket = config.socket_path;
   found.store_domid = config.store_domid;
   found.control_domid = config.control_domid;
-  found.is_in_pool = has_etcd_endpoints(config.files);
+  found.copies_dir = config.copies_dir;
+  read_pool_settings(config.files, found);
   found.config_error = config::fault_of(config.files);
   found.config_option = common_.config;
+  if (copy_) {
+    found.history_dir = copy_->directory;
+    found.history_max_age = std::chrono::seconds(copy_->record.max_age_seconds);
+    found.history_max_bytes = copy_->record.max_bytes;
+    found.is_own_history = false;
+  }
   if (access == StateDirAccess::kAvoid) return found;
   if (common_.names_history()) VXS_TRY(check_plain_files(found.history_dir));
+  if (copy_) return found;
   found.is_own_history = is_same_directory(found.history_dir, own_history);
   const auto env = make_posix_env();
   const DiskSpace space = env->space(found.history_dir);
@@ -225,6 +270,7 @@ Result<Location> Source::locate(StateDirAccess access, const Result<client::Stat
 }
 
 Result<bool> Source::sync(const Location& location) {
+  if (copy_) return false;
   const std::string& repository = location.history_dir;
   std::string socket = find_daemon_socket(repository);
   const bool is_default = !common_.names_history();

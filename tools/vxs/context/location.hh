@@ -11,6 +11,7 @@
 #include "daemon/client/status.hh"
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
+#include "tools/vxs/context/history_copy.hh"
 #include "tools/vxs/context/source_options.hh"
 
 namespace vxs::config {
@@ -37,7 +38,12 @@ struct Location {
   bool is_in_pool = false;                    ///< The configuration has etcd endpoints.
   std::optional<std::string> config_error{};  ///< The first error in the files.
   std::string config_option;                  ///< The file that --config names, if any.
+  std::string host_name{};                    ///< This host's name in a pool.
+  std::string copies_dir{};                   ///< Has the copies of other hosts' histories.
 };
+
+[[nodiscard]] std::string local_hostname();
+
 enum class StateDirAccess : std::uint8_t {
   kAllow,
   /// For a directory that may hang. Only the paths and domids of the result are then reliable.
@@ -79,6 +85,12 @@ class Source {
   /// Reads `directory` instead of the file that --repository names.
   void use_unpacked_report(std::string directory) { report_dir_ = std::move(directory); }
 
+  /// Updates or fetches the copy that --host selects. Errors: kInvalid, kIo.
+  [[nodiscard]] Result<void> request_copy();
+  void use_copy(HistoryCopy copy) { copy_ = std::move(copy); }
+  /// With --host, one of those two calls must precede any use of the history.
+  [[nodiscard]] const std::optional<HistoryCopy>& copy() const { return copy_; }
+
  private:
   /// Returns the directory for --repository. A report stays unpacked as long as this object lives.
   Result<std::string> selected_repository();
@@ -91,6 +103,7 @@ class Source {
   std::optional<Result<client::Status>> daemon_;
   std::shared_ptr<const UnpackedReport> report_;
   std::string report_dir_;
+  std::optional<HistoryCopy> copy_;
   bool has_synced_ = false;
 };
 

@@ -5,18 +5,37 @@
 
 namespace vxs::tools {
 
+tl::unexpected<Error> refuse_host(const CommonOptions& common, const std::string& reason) {
+  return invalid("cannot use --host: " + reason,
+                 "run it on " + common.host.substr(0, common.host.find('~')) + ", without --host");
+}
+
 Result<void> accept_source_options(CommonOptions& common, const Needs& needs) {
   const char* const variable = std::getenv(kRepositoryVariable);
   common.is_variable_set = variable != nullptr && *variable != '\0';
   const std::string reason = needs.subject == Subject::kOperands
                                  ? "this command reads only the files that its operands name"
                                  : "this command operates on a running system, not on a history";
+  if ((!common.host.empty() || common.names_own_host) && !common.repository.empty())
+    return invalid("cannot use --host with --repository: each selects a history");
+  if (!common.host.empty()) {
+    if (!common.state_dir.empty())
+      return invalid("cannot use --host with --state-dir: each selects a history");
+    if (needs.subject == Subject::kPool) {
+      return invalid("cannot use --host: this command operates on the whole pool",
+                     "to list the VMs of one host, run 'vxs pool vms --host NAME'");
+    }
+    if (needs.subject == Subject::kOperands) return invalid("cannot use --host: " + reason);
+    if (needs.modifies) return refuse_host(common, "this command makes changes");
+    if (needs.subject == Subject::kHost) return refuse_host(common, reason);
+  }
   if (!common.repository.empty() && needs.subject != Subject::kHistory)
     return invalid("cannot use --repository: " + reason);
   std::error_code ignored;
   if (needs.modifies && std::filesystem::is_regular_file(common.repository, ignored))
     return rejected("cannot use a report or an archive: this command makes changes");
-  if (!common.is_variable_set || common.names_history() || needs.subject == Subject::kOperands)
+  if (!common.is_variable_set || common.names_history() || common.names_own_host ||
+      needs.subject == Subject::kOperands)
     return {};
   // Do not fall back to this host: the user may expect the command to apply to the copy.
   const std::string unset = "to use this host, run 'unset VXS_REPOSITORY'";
@@ -42,6 +61,7 @@ std::vector<std::string> source_arguments(const CommonOptions& common, Subject s
     add("--state-dir", common.state_dir);
   if (subject == Subject::kHistory) {
     add("-R", common.repository);
+    add("--host", common.host);
     if (common.trust_index) arguments.emplace_back("--trust-index");
   }
   return arguments;

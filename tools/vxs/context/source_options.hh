@@ -20,7 +20,7 @@ inline constexpr const char* kRepositoryVariable = "VXS_REPOSITORY";
 /// The data on which a command operates.
 enum class Subject : std::uint8_t {
   kOperands,  ///< Only the files on its command line.
-  kHistory,   ///< A history, which --repository may select.
+  kHistory,   ///< A history, which --repository or --host may select.
   kHost,      ///< This host's daemon or journal.
   kPool,      ///< This host's pool.
 };
@@ -42,6 +42,8 @@ struct CommonOptions {
   std::string state_dir;         ///< --state-dir
   std::string config;            ///< --config
   std::string repository;        ///< --repository, or VXS_REPOSITORY
+  std::string host;              ///< --host, unless it names this host
+  bool names_own_host = false;   ///< --host names this host.
   bool is_variable_set = false;  ///< VXS_REPOSITORY is not empty, whether or not it applies.
   ColourMode colour = ColourMode::kAuto;
   bool trust_index = false;  ///< --trust-index
@@ -50,13 +52,19 @@ struct CommonOptions {
   /// The subject of each top-level command, which determines the options that it accepts.
   std::map<std::string, Subject, std::less<>> subjects;
 
-  [[nodiscard]] bool names_history() const { return !repository.empty() || !state_dir.empty(); }
+  /// Whether this host's daemon, journal and health are unrelated to the selected history.
+  [[nodiscard]] bool names_copy() const { return !repository.empty() || !host.empty(); }
+  [[nodiscard]] bool names_history() const { return names_copy() || !state_dir.empty(); }
   [[nodiscard]] bool names_source() const { return names_history() || !config.empty(); }
 };
 
 /// Applies VXS_REPOSITORY to `common`, unless an option names a history. Fails with kInvalid if the
 /// command would ignore the selected history, or if only the variable selects it for a change.
 [[nodiscard]] Result<void> accept_source_options(CommonOptions& common, const Needs& needs);
+
+/// Returns the error for a command that cannot run on the copy that --host selects.
+[[nodiscard]] tl::unexpected<Error> refuse_host(const CommonOptions& common,
+                                                const std::string& reason);
 
 /// Returns the arguments with which another vxs command, on `subject`, uses the same source.
 [[nodiscard]] std::vector<std::string> source_arguments(const CommonOptions& common,

@@ -59,8 +59,9 @@ std::string instance_operand(DomId domid, Seq seq) { return fmt::format("dom{}@{
 
 std::string command_prefix(const CommonOptions& common, Subject subject) {
   const auto arguments = source_arguments(common, subject);
-  const bool names_history = std::ranges::any_of(
-      arguments, [](const std::string& word) { return word == "-R" || word == "--state-dir"; });
+  const bool names_history = std::ranges::any_of(arguments, [](const std::string& word) {
+    return word == "-R" || word == "--host" || word == "--state-dir";
+  });
   const bool must_unset = common.is_variable_set && !names_history && subject != Subject::kOperands;
   std::string prefix = fmt::format("{}vxs", must_unset ? kQuotedUnset.substr(1) : "");
   for (const std::string& argument : arguments) prefix += ' ' + shell_word(argument);
@@ -80,6 +81,7 @@ std::string with_source(const CommonOptions& common, std::string_view advice,
     text += fmt::format("{}'{} {}", advice.substr(0, open), command_prefix(common, used), words);
     if (!common.repository.empty() && (used == Subject::kHost || used == Subject::kPool))
       text += " on the history's host";
+    if (!common.host.empty() && used == Subject::kHost) text += " on " + common.host;
     advice.remove_prefix(end);
   }
   return text.append(advice);

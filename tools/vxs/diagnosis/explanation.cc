@@ -58,12 +58,15 @@ std::string author_cell(const Step& step) {
 
 class Explanation {
  public:
-  Explanation(Output& out, const diagnosis::Diagnosis& diagnosis)
-      : out_(out), diagnosis_(diagnosis), vm_(diagnosis.vm) {}
+  Explanation(Output& out, const diagnosis::Diagnosis& diagnosis, const std::string& host)
+      : out_(out),
+        diagnosis_(diagnosis),
+        vm_(diagnosis.vm),
+        place_(host.empty() ? "" : " on " + host) {}
 
   void write_findings() const {
     write_wrapped(out_, colour_of(diagnosis_.verdict()),
-                  instance_label(vm_) + ' ' + diagnosis_.summary());
+                  instance_label(vm_) + place_ + ' ' + diagnosis_.summary());
     for (const Finding& finding : diagnosis_.findings) {
       const bool is_first = &finding == diagnosis_.findings.data();
       if (!is_first && finding.cause == diagnosis::Cause::kWaiting) continue;
@@ -131,7 +134,8 @@ class Explanation {
   void write_next_step() const {
     if (diagnosis_.findings.empty() || diagnosis_.findings.front().hint.empty()) return;
     out_.write("\n");
-    write_wrapped(out_, Colour::kBold, fmt::format("Next: {}.", diagnosis_.findings.front().hint));
+    write_wrapped(out_, Colour::kBold,
+                  fmt::format("Next{}: {}.", place_, diagnosis_.findings.front().hint));
   }
 
  private:
@@ -230,6 +234,7 @@ class Explanation {
   Output& out_;
   const diagnosis::Diagnosis& diagnosis_;
   const diagnosis::Lifecycle& vm_;
+  std::string place_;
 };
 
 }  // namespace
@@ -267,8 +272,8 @@ bool may_have_slow_span(const diagnosis::Diagnosis& diagnosis) {
 
 void write_explanation(Output& out, const diagnosis::Diagnosis& diagnosis,
                        const SpanMedians& medians, const std::vector<Dependent>& dependents,
-                       bool shows_all_steps) {
-  const Explanation explanation(out, diagnosis);
+                       bool shows_all_steps, const std::string& host) {
+  const Explanation explanation(out, diagnosis, host);
   explanation.write_findings();
   explanation.write_overview(shows_all_steps);
   explanation.write_slow_spans(medians);

@@ -22,9 +22,9 @@ void write_wrapped(Output& out, Colour colour, std::string_view paragraph, std::
 [[nodiscard]] bool may_have_slow_span(const diagnosis::Diagnosis& diagnosis);
 
 /// If `shows_all_steps` is set, lists the steps of every device, and not only those of the
-/// findings.
+/// findings. `host` is empty for a VM on this host.
 void write_explanation(Output& out, const diagnosis::Diagnosis& diagnosis,
                        const SpanMedians& medians, const std::vector<Dependent>& dependents,
-                       bool shows_all_steps);
+                       bool shows_all_steps, const std::string& host = "");
 
 }  // namespace vxs::tools

@@ -64,12 +64,14 @@ std::optional<std::int64_t> SpanMedians::median_us(const diagnosis::Operation& o
   return samples[samples.size() / 2];
 }
 
-Result<Investigator> Investigator::open(const CommonOptions& common,
+Result<Investigator> Investigator::open(const Context& context,
                                         const reader::Repository& repository, bool is_current,
                                         const std::string& revision) {
+  const CommonOptions& common = context.common;
   const auto main = VXS_TRY(repository.main_head());
   const auto newest = VXS_TRY(reader::read_commit_head(repository, main));
-  const std::int64_t end_us = VXS_TRY(reader::time_reached(repository, newest));
+  std::int64_t end_us = VXS_TRY(reader::time_reached(repository, newest));
+  if (const auto& copy = context.source.copy()) end_us = std::max(end_us, copy->end_us());
   // The user of --repository knows that the history may be a copy.
   const bool is_copy = !common.repository.empty();
   const auto now = std::chrono::system_clock::now().time_since_epoch();

@@ -12,7 +12,7 @@
 #include "store/base/result.hh"
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/repository.hh"
-#include "tools/vxs/context/location.hh"
+#include "tools/vxs/context/context.hh"
 #include "tools/vxs/diagnosis/instance_finder.hh"
 #include "tools/vxs/diagnosis/instance_linker.hh"
 #include "tools/vxs/diagnosis/model/diagnosis.hh"
@@ -46,9 +46,10 @@ class SpanMedians {
 class Investigator {
  public:
   /// An empty `revision` selects the present if `is_current` (see open_history()), and otherwise
-  /// the newest commit, because later silence is then no evidence. `common` and `repository` must
-  /// outlive the result. Also returns the errors of parse_revision() and resolve_revision().
-  [[nodiscard]] static Result<Investigator> open(const CommonOptions& common,
+  /// the end of the history or copy, because later silence is no evidence. The options and
+  /// `repository` must outlive the result. Also returns the errors of parse_revision() and
+  /// resolve_revision().
+  [[nodiscard]] static Result<Investigator> open(const Context& context,
                                                  const store::reader::Repository& repository,
                                                  bool is_current, const std::string& revision = "");
 

@@ -129,7 +129,7 @@ Output::Output(ColourMode mode, int fd) : fd_(fd), last_flush_(std::chrono::stea
 }
 
 Output::~Output() {
-  if (has_flushed_ || !buffer_.empty()) write(footer_);
+  if (has_output()) write(footer_);
   flush();
 }
 

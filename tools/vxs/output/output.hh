@@ -55,6 +55,7 @@ class Output {
   void write_symbols(Colour colour, std::string_view symbols);
   /// Adds text that the destructor writes, unless there was no other output.
   void add_footer(std::string_view text) { footer_ += text; }
+  [[nodiscard]] bool has_output() const noexcept { return has_flushed_ || !buffer_.empty(); }
   /// Marks the end of an item, such as a log entry. Flushes the buffer if it has not been flushed
   /// recently, so that a slow command shows its output promptly.
   void end_of_item();

@@ -17,6 +17,7 @@ struct Endpoint {
   std::string_view flags{};       ///< patch=1 becomes --patch
   std::string_view operands{};    ///< Positional arguments, in command-line order.
   std::string_view subcommand{};  ///< The vxs subcommand, if it differs from `name`.
+  bool is_pool_wide = false;
 };
 
 constexpr std::array kEndpoints{
@@ -39,7 +40,10 @@ constexpr std::array kEndpoints{
     Endpoint{.name = "status", .flags = "history"},
     Endpoint{.name = "quota", .operands = "vm"},
     Endpoint{.name = "pins", .subcommand = "pin list"},
-    Endpoint{.name = "pool", .subcommand = "pool vms"},
+    Endpoint{.name = "pool", .subcommand = "pool vms", .is_pool_wide = true},
+    Endpoint{.name = "pool-status", .subcommand = "pool status", .is_pool_wide = true},
+    Endpoint{.name = "pool-copies", .subcommand = "pool copies", .is_pool_wide = true},
+    Endpoint{.name = "pool-why", .operands = "vm", .subcommand = "why", .is_pool_wide = true},
 };
 
 bool contains_name(std::string_view names, std::string_view name) {
@@ -50,7 +54,8 @@ bool contains_name(std::string_view names, std::string_view name) {
 }  // namespace
 
 std::optional<std::vector<std::string>> query_to_args(std::string_view command,
-                                                      const QueryParams& params) {
+                                                      const QueryParams& params,
+                                                      std::string_view default_host) {
   const auto* const endpoint = std::ranges::find(kEndpoints, command, &Endpoint::name);
   if (endpoint == kEndpoints.end()) return std::nullopt;
   std::vector<std::string> args;
@@ -58,10 +63,13 @@ std::optional<std::vector<std::string>> query_to_args(std::string_view command,
        split_nonempty(endpoint->subcommand.empty() ? endpoint->name : endpoint->subcommand, ' ')) {
     args.emplace_back(word);
   }
+  std::string_view host = endpoint->is_pool_wide ? "" : default_host;
   for (const auto& [name, value] : params) {
     // A NUL byte would truncate the argument.
     if (value.find('\0') != std::string::npos) return std::nullopt;
-    if (contains_name(endpoint->options, name)) {
+    if (name == "host" && !host.empty() && !value.empty()) {
+      host = value;
+    } else if (contains_name(endpoint->options, name)) {
       args.push_back(fmt::format("--{}={}", name, value));
     } else if (contains_name(endpoint->flags, name)) {
       args.push_back("--" + name);
@@ -69,6 +77,7 @@ std::optional<std::vector<std::string>> query_to_args(std::string_view command,
       return std::nullopt;
     }
   }
+  if (!host.empty()) args.insert(args.begin(), fmt::format("--host={}", host));
   if (endpoint->operands.empty()) return args;
   args.emplace_back("--");
   for (const std::string_view operand : split_nonempty(endpoint->operands, ' ')) {

@@ -97,8 +97,12 @@ QueryParams parse_query_params(evhttp_request* request) {
 
 }  // namespace
 
-Server::Server(Descriptor listener, std::string token, std::vector<std::string> base_args)
-    : token_(std::move(token)), base_args_(std::move(base_args)), base_(event_base_new()) {
+Server::Server(Descriptor listener, std::string token, std::vector<std::string> base_args,
+               std::string default_host)
+    : token_(std::move(token)),
+      base_args_(std::move(base_args)),
+      default_host_(std::move(default_host)),
+      base_(event_base_new()) {
   if (base_) http_.reset(evhttp_new(base_.get()));
   if (!http_)
     throw std::runtime_error("cannot start the web server: libevent initialisation failed");
@@ -156,7 +160,7 @@ void Server::handle_api_request(evhttp_request* request, std::string_view comman
     return send_error(request, 401,
                       "missing or invalid token: open the URL that 'vxs web' printed");
   }
-  const auto args = query_to_args(command, parse_query_params(request));
+  const auto args = query_to_args(command, parse_query_params(request), default_host_);
   if (!args)
     return send_error(request, 400,
                       "unknown API endpoint or parameter: see 'web' in vxs-history(1)");

@@ -1,0 +1,313 @@
+#include "tools/vxs/pool/vm_search.hh"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/mman.h>
+
+#include <algorithm>
+#include <chrono>
+#include <future>
+#include <set>
+#include <thread>
+
+#include "store/base/memory_file.hh"
+#include "store/base/subprocess.hh"
+#include "store/base/text.hh"
+#include "store/xen/uuid.hh"
+#include "tools/vxs/context/ha_member.hh"
+#include "tools/vxs/context/replicator_program.hh"
+#include "tools/vxs/output/json.hh"
+
+namespace vxs::tools {
+namespace {
+
+using SearchClock = std::chrono::steady_clock;
+using Names = std::set<std::string>;
+
+constexpr std::size_t kMaxStaysPerHost = 12;
+/// The wait for a reply without which there is still an answer, and the wait for a first fetch.
+constexpr std::chrono::seconds kShortPoolWait{3}, kLongPoolWait{120};
+
+/// Unlike that of std::async(), the result can be abandoned. `function` must own its data.
+template <typename Function>
+auto start_detached(Function function) {
+  std::packaged_task<decltype(function())()> task(std::move(function));
+  auto future = task.get_future();
+  std::thread(std::move(task)).detach();
+  return future;
+}
+
+std::string without_migration_suffix(const std::string& name) {
+  const bool has_suffix = diagnosis::migration_of_name(name) != diagnosis::Migration::kNone;
+  return has_suffix ? name.substr(0, name.rfind("--")) : name;
+}
+
+/// Returns the hosts that have one of `names` in the VM list; none if etcd does not reply in time.
+Names hosts_listing_vm(std::vector<std::string> pool_command, const Names& names) {
+  pool_command.insert(pool_command.end(), {"--json", "vms"});
+  const Descriptor output(::memfd_create("vms", MFD_CLOEXEC));
+  const Descriptor null(::open("/dev/null", O_WRONLY | O_CLOEXEC));
+  auto child = Subprocess::start(
+      {.arguments = std::move(pool_command),
+       .descriptors = {{STDOUT_FILENO, output.get()}, {STDERR_FILENO, null.get()}}});
+  Names hosts;
+  if (!child || !child->wait_for(kShortPoolWait)) return hosts;
+  const std::string text = read_memory_file(output.get());
+  for (const std::string_view line : split_lines(text)) {
+    const Json row = Json::parse(line, nullptr, false);
+    const auto field = [&](const char* key) {
+      return row.contains(key) && row[key].is_string() ? row[key].get<std::string>() : "";
+    };
+    if (names.contains(without_migration_suffix(field("vm"))) || names.contains(field("uuid")))
+      hosts.insert(field("host"));
+  }
+  return hosts;
+}
+
+class PoolSearcher {
+ public:
+  PoolSearcher(const Context& context, const Location& location, const Result<Investigator>& local,
+               std::string vm, std::string revision)
+      : context_(context),
+        local_(local),
+        own_name_(location.host_name),
+        paths_{location.socket, location.copies_dir},
+        revision_(std::move(revision)),
+        names_{std::move(vm)} {}
+
+  Result<VmSearch> run() && {
+    const auto pool_command = prepare_pool_command(context_.common);  // before any thread starts
+    if (!local_) result_.unseen[own_name_] = local_.error().message;
+    VXS_TRY(search_histories());
+    // Every host has a dom0 of the same name.
+    if (!result_.stays.empty() && result_.stays.front().vm().domid == 0) return std::move(result_);
+    list_hosts();
+    const auto held = paths_.hosts();
+    obtain({held.begin(), held.end()});
+    VXS_TRY(search_histories());
+    VXS_TRY(ask_holders());
+    if (revision_.empty() && !is_located() &&
+        (!unread_.empty() || !result_.unseen.empty() || !result_.notes.empty())) {
+      // The VM list is more recent than a holder's copies, and includes hosts that share nothing.
+      const Names listed = hosts_listing_vm(pool_command, names_);
+      obtain(listed);
+      VXS_TRY(search_histories());
+      VXS_TRY(ask_holders());
+      for (const std::string& host : listed) {
+        if (std::ranges::count(result_.stays, host, &Stay::host) != 0) continue;
+        result_.is_listed_elsewhere = true;
+        result_.notes.push_back(
+            fmt::format("the VM list shows this VM on {}; run this command there", host));
+      }
+    }
+    for (const std::string& host : unread_) {
+      if (!holder_error_.empty()) result_.unseen[host] = holder_error_;
+    }
+    return std::move(result_);
+  }
+
+ private:
+  [[nodiscard]] bool is_located() const {
+    return std::ranges::any_of(
+        result_.stays, [](const Stay& stay) { return stay.holds_vm() && !stay.is_stale(); });
+  }
+
+  /// Returns the wait for a reply that may lead to a history of which there is no copy here.
+  [[nodiscard]] std::chrono::seconds patience() const {
+    const bool has_started_here = std::ranges::any_of(result_.stays, [](const Stay& stay) {
+      return !stay.copy && !stay.vm().migrated_in_at && !stay.vm().migrated_out_at;
+    });
+    return has_started_here ? kShortPoolWait : kLongPoolWait;
+  }
+
+  void list_hosts() {
+    auto reply = start_detached([paths = paths_] { return client::hosts_with_history(paths); });
+    is_service_hung_ = reply.wait_for(kShortPoolWait) != std::future_status::ready;
+    const auto hosts = is_service_hung_ ? paths_.hosts() : reply.get();
+    unread_ = {hosts.begin(), hosts.end()};
+    if (unread_.erase(own_name_) == 0 && local_) {
+      result_.notes.emplace_back(
+          "the members of the pool are unknown, so hosts may be missing; see 'vxs status'");
+    }
+  }
+
+  /// Updates or fetches the copies of `hosts`, all at the same time.
+  void obtain(const Names& hosts) {
+    std::map<std::string, std::future<Result<client::HostCopy>>> replies;
+    Names held;
+    for (const std::string& host : hosts) {
+      if (!requested_.insert(host).second) continue;
+      unread_.erase(host);
+      if (!paths_.find(host).empty()) held.insert(host);
+      replies[host] =
+          start_detached([paths = paths_, host] { return client::request_copy(paths, host); });
+    }
+    const auto start = SearchClock::now();
+    for (auto& [host, reply] : replies) {
+      const auto is_ready_after = [&, &future = reply](std::chrono::seconds wait) {
+        return !is_service_hung_ && future.wait_until(start + wait) == std::future_status::ready;
+      };
+      bool is_ready = is_ready_after(kShortPoolWait);
+      if (!is_ready && !held.contains(host) && patience() == kLongPoolWait) {
+        if (::isatty(STDERR_FILENO) == 1) print_error("fetching the history of " + host);
+        is_ready = is_ready_after(kLongPoolWait);
+      }
+      add_copy(host, is_ready ? reply.get() : client::HostCopy{paths_.find(host), ""});
+    }
+  }
+
+  void add_copy(const std::string& host, const Result<client::HostCopy>& found) {
+    if (!found || found->directory.empty()) {
+      if (host != own_name_)
+        result_.unseen[host] = found ? "the history has not arrived yet" : found.error().text();
+      return;
+    }
+    const HistoryCopy copy = HistoryCopy::read(paths_.in_memory(), host, *found);
+    if (host != own_name_) result_.copies.emplace(host, copy);
+    for (const HistoryCopy& earlier : copy.earlier(paths_))
+      result_.copies.emplace(earlier.host, earlier);
+  }
+
+  Result<void> ask_holders() {
+    while (!unread_.empty() && holder_error_.empty() && asked_ != names_) {
+      const std::string name = *std::ranges::find_if(
+          names_, [this](const std::string& each) { return !asked_.contains(each); });
+      asked_.insert(name);
+      auto reply =
+          start_detached([paths = paths_, name] { return client::hosts_without_vm(paths, name); });
+      if (reply.wait_for(patience()) != std::future_status::ready) {
+        holder_error_ = "no holder of the copies replied in time";
+      } else if (const auto without = reply.get(); !without) {
+        holder_error_ = without.error().text();
+      } else {
+        Names candidates = unread_;
+        for (const std::string& host : *without) candidates.erase(host);
+        obtain(candidates);
+        VXS_TRY(search_histories());
+      }
+    }
+    return {};
+  }
+
+  /// Searches each history for each name once. A domain that was renamed adds a name.
+  Result<void> search_histories() {
+    for (std::size_t known = 0; std::exchange(known, names_.size()) != names_.size();) {
+      if (local_) VXS_TRY(settle(own_name_, search(*local_, own_name_, std::nullopt)));
+      for (const auto& entry : result_.copies) {
+        const HistoryCopy& copy = entry.second;
+        if (searched_[copy.host] == names_ || result_.unseen.contains(copy.host)) continue;
+        const auto visit = [&](Context&, const Investigator& investigator) {
+          return search(investigator, copy.host, copy);
+        };
+        VXS_TRY(settle(copy.host, investigate_copy(context_, copy, revision_, visit)));
+      }
+    }
+    return {};
+  }
+
+  /// One unreadable history does not prevent an answer.
+  Result<void> settle(const std::string& host, const Result<void>& searched) {
+    if (searched) return {};
+    const Error& error = searched.error();
+    if (error.kind == Error::Kind::kInvalid && result_.stays.empty()) {
+      if (host == own_name_) return searched;
+      return invalid(error.message + " on " + host, error.hint + ", with --host " + host);
+    }
+    result_.unseen[host] = error.message;
+    return {};
+  }
+
+  Result<void> search(const Investigator& investigator, const std::string& host,
+                      const std::optional<HistoryCopy>& copy) {
+    for (const std::string& name : Names(names_)) {
+      if (!searched_[host].insert(name).second) continue;
+      for (const std::string& text : {name, name + std::string(reader::kIncomingSuffix)}) {
+        const auto newest = investigator.find(text);
+        if (!newest && newest.error().kind == Error::Kind::kNotFound) continue;
+        VXS_TRY(newest);
+        add_stay(name, {host, copy, text, newest->first_seq, newest->diagnosis});
+        if (xen::is_uuid(text)) continue;
+        std::size_t count = 0;
+        const auto visit = [&](const Instance& instance) -> Result<bool> {
+          const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
+          if (vm.first_name != text && without_migration_suffix(vm.name) != text) return true;
+          if (++count <= kMaxStaysPerHost) {
+            add_stay(name,
+                     {host, copy, vm.operand_of(vm.domid), instance.first_seq, instance.diagnosis});
+          } else {
+            result_.truncated.insert(host);
+          }
+          return count <= kMaxStaysPerHost;
+        };
+        VXS_TRY(investigator.for_each({.name = text}, false, visit));
+      }
+    }
+    return {};
+  }
+
+  /// Other VMs may have had the other names of the wanted VM.
+  void add_stay(const std::string& name, Stay stay) {
+    const diagnosis::Lifecycle& vm = stay.vm();
+    bool is_wanted = name == operand_;
+    for (const Stay& known : result_.stays) {
+      if (known.host == stay.host && known.first_seq == stay.first_seq &&
+          known.vm().domid == vm.domid)
+        return;
+      is_wanted = is_wanted || (!vm.uuid.empty() && known.vm().uuid == vm.uuid);
+    }
+    if (!is_wanted) return;
+    for (const std::string& each : {vm.first_name, vm.name}) {
+      const std::string other = without_migration_suffix(each);
+      if (reader::is_vm_name_or_uuid(other) && names_.size() < kMaxStaysPerHost)
+        names_.insert(other);
+    }
+    result_.stays.push_back(std::move(stay));
+  }
+
+  const Context& context_;
+  const Result<Investigator>& local_;
+  std::string own_name_;
+  client::CopyPaths paths_;
+  std::string revision_;
+  Names names_, asked_;  ///< Of the VM, and those that a holder has searched for.
+  std::string operand_ = *names_.begin();
+  std::map<std::string, Names> searched_;  ///< By host.
+  Names unread_, requested_;               ///< Hosts.
+  bool is_service_hung_ = false;
+  std::string holder_error_;
+  VmSearch result_;
+};
+
+}  // namespace
+
+bool should_search_pool(const Context& context, const std::string& vm,
+                        const std::string& revision) {
+  if (context.common.names_history() || context.common.names_own_host ||
+      !reader::is_vm_name_or_uuid(vm))
+    return false;
+  const auto parsed = reader::parse_simple_revision(revision);
+  if (!revision.empty() && (!parsed || parsed->kind != reader::Revision::Kind::kTime)) return false;
+  const auto location = context.source.configured_location();
+  return location && location->is_in_pool && !read_ha_member(location->socket);
+}
+
+Result<VmSearch> search_pool(const Context& context, const Result<Investigator>& local,
+                             const std::string& vm, const std::string& revision) {
+  const auto location = VXS_TRY(context.source.configured_location());
+  return PoolSearcher(context, location, local, vm, revision).run();
+}
+
+Result<void> investigate_copy(
+    const Context& context, const HistoryCopy& copy, const std::string& revision,
+    const std::function<Result<void>(Context&, const Investigator&)>& visit) {
+  CommonOptions common = context.common;
+  common.host = copy.host;
+  Source source(common, InvalidFiles::kSalvage, {});
+  source.use_copy(copy);
+  Context remote{common, context.out, source};
+  const auto repository = VXS_TRY(open_history(remote));
+  const auto investigator = VXS_TRY(Investigator::open(remote, repository, false, revision));
+  return visit(remote, investigator);
+}
+
+}  // namespace vxs::tools
