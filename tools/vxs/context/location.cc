@@ -244,6 +244,7 @@ Result<Location> Source::locate(StateDirAccess access, const Result<client::Stat
   found.copies_dir = config.copies_dir;
   read_pool_settings(config.files, found);
   found.config_error = config::fault_of(config.files);
+  found.pool_error = config.pool_error;
   found.config_option = common_.config;
   if (copy_) {
     found.history_dir = copy_->directory;
