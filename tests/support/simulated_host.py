@@ -206,23 +206,28 @@ class SimulatedHost(contextlib.AbstractContextManager):
     def write(self, path, value):
         self.client.call(Type.WRITE, path, value)
 
-    def start_vm(self, name, connects=True):
+    def start_vm(self, name, connects=True, vm_uuid=None):
         """Starts a VM with one network device. It can write below `data`."""
         self.last_domid += 1
         guest = Guest(self.run_dir / "machine", self.last_domid)
         self.guests.append(guest)
         domid, home = guest.domid, guest.home
         front, back = f"{home}/device/vif/0", f"/local/domain/0/backend/vif/{domid}/0"
-        self.create((home, 0, domid, {"name": name, "domid": domid}), (f"{home}/data", domid, 0, {}))
+        link = {"vm": f"/vm/{vm_uuid}"} if vm_uuid else {}
+        self.create((home, 0, domid, {"name": name, "domid": domid} | link), (f"{home}/data", domid, 0, {}))
         self.client.call(Type.INTRODUCE, domid, STORE_GFN, guest.port)
         self.create((front, domid, 0, {"backend": back, "backend-id": 0, "state": 1}),
                     (back, 0, domid, {"frontend": front, "frontend-id": domid, "online": 1, "state": 1}))
         if connects:
-            self.write(f"{back}/state", 2)
-            self.write(f"{back}/hotplug-status", "connected")
-            guest.call(Type.WRITE, f"{front}/state", 4)
-            self.write(f"{back}/state", 4)
+            self.connect_vif(guest)
         return guest
+
+    def connect_vif(self, guest):
+        back = f"/local/domain/0/backend/vif/{guest.domid}/0"
+        self.write(f"{back}/state", 2)
+        self.write(f"{back}/hotplug-status", "connected")
+        guest.call(Type.WRITE, f"{guest.home}/device/vif/0/state", 4)
+        self.write(f"{back}/state", 4)
 
     def destroy_vm(self, guest):
         self.client.call(Type.RM, f"/local/domain/0/backend/vif/{guest.domid}")

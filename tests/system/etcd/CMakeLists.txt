@@ -13,6 +13,12 @@ vxs_add_test(hotplug
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/hotplug_test.py
   RUNS vxenstored-replicate)
 
+foreach(part Migrations Clocks Hosts)
+  vxs_add_test(pool_queries.${part}
+    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_queries_test.py ${part}
+    RUNS simulated_host vxenstored-replicate vxs)
+endforeach()
+
 # Sets the system clock of one process back. vxs_preload_library() would define syscall() too.
 add_library(clock_step SHARED clock_step.cc)
 target_link_libraries(clock_step PRIVATE vxs_flags)

@@ -7,3 +7,10 @@ foreach(part clicks keys races recordings security performance)
     RUNS scenario_test vxenstored vxs web_make_history
     PROPERTIES COST 50 PROCESSORS 2 TIMEOUT 1800)
 endforeach()
+
+if(TARGET vxenstored-replicate)
+  vxs_add_test(web_ui_pool
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run pool
+    RUNS simulated_host vxenstored-replicate vxs
+    PROPERTIES COST 50 PROCESSORS 2 TIMEOUT 1800)
+endif()

@@ -150,6 +150,7 @@ test('the Hosts view lists the VMs of all hosts and escapes their names', async 
   await tab.route('**/api/pool?*', (route) =>
     route.fulfill({ body: rows.map((row) => `${JSON.stringify(row)}\n`).join('') }),
   );
+  await tab.evaluate(() => sessionStorage.setItem('member', 'xen1'));
   await tab.reload();
   await tab.locator('#views a', { hasText: 'Hosts' }).waitFor();
   await tab.keyboard.press('7');

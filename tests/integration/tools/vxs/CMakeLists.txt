@@ -95,6 +95,10 @@ vxs_add_test(source_choice
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/source_choice_test.py
   RUNS vxenstored vxs)
 
+vxs_add_test(other_host
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/other_host_test.py
+  RUNS simulated_host vxs)
+
 vxs_add_test(git_as_owner
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/git_as_owner_test.py
   RUNS vxs)

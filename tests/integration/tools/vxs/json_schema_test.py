@@ -284,6 +284,13 @@ class OutputTest(unittest.TestCase):
                 subprocess.run([*etcdctl, "del", key], check=True)
                 eventually(lambda: read()["removed"])
 
+    def check_other_host(self):
+        (self.dir / "copies").mkdir()
+        (self.dir / "copies/host-b.git").symlink_to(self.dir / "history.git")
+        config = self.dir / "copies.toml"
+        config.write_text(f"[replication]\netcd = ['http://127.0.0.1:1']\ncopies-dir = '{self.dir}/copies'\n")
+        self.assertEqual(self.vxs("why", "web1", options=["--config", config])[1]["host"], "host-b")
+
     def check_locks(self, options):
         (self.dir / "disks").mkdir()
         (self.dir / "disks/web1").touch()
@@ -296,6 +303,7 @@ class OutputTest(unittest.TestCase):
         expected = set(KINDS)
         with self.subTest("recorded host"):
             self.check_recorded_host()
+            self.check_other_host()
         daemon = [BUILD / "daemon/vxenstored", "--no-fork", "--xen", "off"]
         with self.background(daemon), WireClient() as client:
             eventually(lambda: client.connect_ex(str(self.dir / "run/socket")) == 0)
@@ -307,7 +315,7 @@ class OutputTest(unittest.TestCase):
             else:
                 package = "etcd-server, etcd-client" if REPLICATE.exists() else "libgrpc++-dev"
                 print(f"\nSKIP: missing package: {package}", flush=True)
-                expected -= {"pool_store", "pool_vm", "pool_problem", "disk_lock"}
+                expected -= {"pool_summary", "pool_store", "pool_vm", "pool_problem", "disk_lock"}
         self.assertEqual(self.seen, expected)
 
 

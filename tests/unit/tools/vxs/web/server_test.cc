@@ -82,6 +82,11 @@ TEST(WebQuery, TranslatesToCommandLine) {
   EXPECT_THAT(query_to_args("pins", {}), Optional(ElementsAre("pin", "list")));
   EXPECT_THAT(query_to_args("status", {}), Optional(ElementsAre("status")));
   EXPECT_THAT(query_to_args("pool", {}), Optional(ElementsAre("pool", "vms")));
+  EXPECT_THAT(query_to_args("pool", {}, "a"), Optional(ElementsAre("pool", "vms")));
+  EXPECT_THAT(query_to_args("status", {}, "a"), Optional(ElementsAre("--host=a", "status")));
+  EXPECT_THAT(query_to_args("status", {{"host", "b"}}, "a"),
+              Optional(ElementsAre("--host=b", "status")));
+  EXPECT_FALSE(query_to_args("status", {{"host", "b"}}));
 }
 
 TEST(WebQuery, PreventsOptionInjection) {

@@ -1,0 +1,194 @@
+"""`vxs --host` and the pool-wide `vxs why`, on aged hosts with real etcd and real fetches."""
+
+import json
+import select
+import shutil
+import signal
+import subprocess
+import unittest
+import uuid
+
+from migrations import Vm
+from simulated_host import BUILD, HOUR, run, wait_until
+from simulated_pool import SimulatedPool, skip_without_etcd
+from wire_client import TIMEOUT
+
+
+def vxs(host, *arguments):
+    """Unlike host.vxs(), does not select the state directory. `text` has both streams, unwrapped."""
+    result = run(BUILD / "tools/vxs", "--config", host.dir / "config", *arguments, check=False, env=host.environment)
+    result.text = " ".join((result.stdout + result.stderr).split())
+    return result
+
+
+def objects(host, kind, *arguments):
+    lines = map(json.loads, vxs(host, "--json", *arguments).stdout.splitlines())
+    return [line for line in lines if line["schema"] == f"{kind}/v1"]
+
+
+def catch_up(reader, *hosts):
+    for host in hosts:
+        mark = str(uuid.uuid4())
+        host.write("/mark", mark)
+        host.sync()
+        wait_until(lambda: mark in (text := vxs(reader, "--host", host.name, "read", "/mark").text)
+                   and "not all been fetched" not in text, f"{reader.name} has the history of {host.name}")
+
+
+class PoolTest(unittest.TestCase):
+    def setUp(self):
+        self.pool = self.enterContext(SimulatedPool())
+
+    def eventually(self, check):
+        """On an overloaded machine, vxs rightly reports a slow host as out of reach."""
+        failures = []
+
+        def passes():
+            try:
+                check()
+                return True
+            except AssertionError as failure:
+                failures.append(failure)
+                return False
+        try:
+            wait_until(passes, "the answer is right")
+        except AssertionError:
+            raise failures[-1] from None
+
+    def expect(self, host, command, status, pattern):
+        def check():
+            result = vxs(host, *command.split())
+            self.assertRegex(result.text, pattern)
+            self.assertEqual(result.returncode, status, result.text)
+        self.eventually(check)
+
+    def expect_events(self, host, vm, expected):
+        def check():
+            [itinerary] = objects(host, "itinerary", "why", vm)
+            self.assertEqual(", ".join(f"{event['kind']} {event['host']}" for event in itinerary["events"]), expected)
+        self.eventually(check)
+
+
+class Migrations(PoolTest):
+    def test_why_follows_vms_to_a_host_that_dies(self):
+        a, b, c = self.pool.add("a"), self.pool.add("b", runs_etcd=False), self.pool.add("c", runs_etcd=False)
+        self.pool.administer("copies", "--enable")
+        web, idle, gone = Vm(a, "web1"), Vm(b, "idle"), Vm(b, "gone")
+        web.migrate(b)
+        web.lose_device()
+        gone.destroy()
+        Vm(a, "twin"), Vm(b, "twin")
+        travellers = [Vm(a, toolstack, toolstack) for toolstack in ("xl", "xenopsd")]
+        for vm in travellers:
+            vm.fail_to_migrate(b)
+            vm.migrate(b)
+            vm.migrate(a)
+        renamed = Vm(a, "old-name")
+        renamed.migrate(b)
+        b.write(f"{renamed.guest.home}/name", "new-name")
+        catch_up(a, b)
+
+        # A machine that is not a holder fetches only the histories that have the VM.
+        self.expect(c, "why gone", 0, r"^gone \(dom\d+\) on b was destroyed.*the copy of b is .* old")
+        self.assertEqual([path.name for path in c.dir.glob("**/copies/*.git")], ["b.git"])
+        for host in (a, c):
+            for vm in travellers:
+                for operand in (vm.name, vm.uuid):
+                    self.expect_events(host, operand, "start a, finding b, migration b, migration a")
+            for name in ("old-name", "new-name"):
+                self.expect_events(host, name, "start a, migration b")
+        self.expect_events(a, "twin", "start a, namesake b")
+        self.expect_events(c, "twin", "start b, namesake a")
+        self.expect(a, "why aged180 --at 1h", 0, "was destroyed")
+        self.expect(a, "why nothing", 5, "searched 2 other hosts.*cannot find VM")
+        self.expect(a, "--host a why web1", 0, r"^web1--migratedaway \(dom1\) migrated out")
+
+        b.cut_power()
+        story = (r"^web1 \(dom\d+\) on b .*vif0.* started on a as dom1 .* migrated from a to b .* on b: .*mapping shared"
+                 r".* b has been silent or out of reach since 2")
+        for host in (a, c):
+            self.expect(host, "why web1", 1, story)
+            self.expect(host, f"why {idle.uuid}", 5, r"^idle \(dom1\) on b was last seen running(?!.*destroyed)")
+        self.pool.remove("b")
+        self.expect(a, "why web1", 1, story)
+        self.pool.stop_etcd()
+        self.expect(a, "why web1", 1, story)
+        a.services["mirror"].send_signal(signal.SIGSTOP)
+        self.expect(a, "why web1", 1, story + ".*members of the pool are unknown")
+
+
+class Clocks(PoolTest):
+    def test_neither_wrong_clocks_nor_silence_change_the_answer(self):
+        a, b = self.pool.add("a"), self.pool.add("b", runs_etcd=False)
+        self.pool.administer("copies", "--enable")
+        for name, error in (("ahead", HOUR), ("behind", -HOUR)):
+            b.step_clock(error)
+            vm = Vm(a, name)
+            for host in (b, a, b):
+                vm.migrate(host)
+            vm.destroy()
+            b.step_clock(-error)
+            catch_up(a, b)
+            events = objects(a, "itinerary", "why", name)[0]["events"]
+            self.assertEqual([event["host"] for event in events if event["kind"] != "departure"], list("ababb"))
+
+        Vm(b, "starting", connects=False)
+        catch_up(a, b)
+        b.cut_power()
+        a.stop()
+        before = objects(a, "diagnosis", "--host", "b", "why", "starting")
+        a.advance(5 * HOUR)
+        self.assertEqual([(each["as_of_time"], each["verdict"], each["exists"]) for each in
+                          objects(a, "diagnosis", "--host", "b", "why", "starting")],
+                         [(before[0]["as_of_time"], before[0]["verdict"], True)])
+        self.expect(a, "--host b log -n 1", 0, "the copy of b is 5.* h old")
+
+
+class Hosts(PoolTest):
+    def test_hosts_that_cannot_be_seen_or_were_reinstalled(self):
+        a, b = self.pool.add("a"), self.pool.add("b", runs_etcd=False)
+        private = self.pool.add("private", runs_etcd=False, start=False)
+        private.replication["share-history"] = False
+        private.boot()
+        private.start()
+        Vm(b, "web1")
+        Vm(a, "secret").migrate(private)
+        self.expect(a, "--host b log", 3, "pool copies --enable")
+        self.expect(a, "why web1", 5, "could not search b.*pool copies --enable.*the VM list shows this VM on b")
+
+        self.pool.administer("copies", "--enable")
+        catch_up(a, b)
+        self.expect(a, "--host typo log", 3, "typo.*hint:")
+        self.expect(a, "--host private log", 3, "share-history")
+        self.expect(a, "why secret", 5, "migrated away from a.*could not search private.*shows this VM on private")
+        for command in ("log -n 30 /aged/day", "blame /aged", "read /aged/day --at aged", "pin list", "why aged170"):
+            self.assertEqual(vxs(a, "--host", "b", *command.split()).stdout, b.vxs(*command.split()).stdout)
+        for command in ("fsck", "status --history", "git log -1"):
+            self.expect(a, f"--host b {command}", 0, "the copy of b is .* old")
+
+        # b is not a holder, so only the command itself keeps its copy up to date.
+        with subprocess.Popen([BUILD / "tools/vxs", "--config", b.dir / "config", "--host", "a", "log", "-f", "/new"],
+                              env=b.environment, stdout=subprocess.PIPE, bufsize=0) as follower:
+            try:
+                for value in ("first", "second"):
+                    a.write("/new", value)
+                    wait_until(lambda: select.select([follower.stdout], [], [], TIMEOUT)[0]
+                               and value.encode() in follower.stdout.read(4096), "the change is printed")
+            finally:
+                follower.kill()
+
+        b.cut_power()
+        shutil.rmtree(b.state)
+        b.boot()
+        b.start()
+        catch_up(a, b)
+        self.expect(a, "--host b log -n 1", 0, "--host b~1 selects its previous history")
+        self.expect(a, "--host b~1 read /aged/day", 0, "^180 .*b replaced this history")
+        self.expect(a, "--host b~2 log", 3, "the oldest is --host b~1")
+        for host in (a, b):
+            self.expect(host, "why web1", 5, r"^web1 \(dom1\) on b~1 was last seen running")
+
+
+if __name__ == "__main__":
+    skip_without_etcd()
+    unittest.main()
