@@ -373,11 +373,17 @@ Result<void> write_history_summary(Context& context, const reader::Repository& r
 Json empty_status_json(const CommonOptions& common) {
   Json json{{"vxs_version", std::string(vxs::version())},
             {"command_prefix", command_prefix(common, Subject::kHistory)},
+            {"copied_hosts", Json::array()},
             {"problems", Json::array()}};
   for (const char* field :
        {"daemon", "daemon_error", "journal", "history", "history_error", "replication", "ha_store"})
     json[field] = Json();
   return json;
+}
+
+std::vector<std::string> copied_hosts(const HealthSnapshot& health) {
+  if (!health.location.is_in_pool || health.is_state_dir_hung) return {};
+  return client::CopyPaths{health.location.socket, health.location.copies_dir}.hosts();
 }
 
 /// Describes only the history that -R or --host selects. This host's problems do not apply to it.
@@ -391,6 +397,7 @@ Result<void> print_repository_status(Context& context, const StatusOptions& opti
   if (!context.json() && !options.all)
     return write_history_summary(context, repository, history, is_live);
   Json json = empty_status_json(context.common);
+  if (context.source.copy()) json["copied_hosts"] = copied_hosts(health);
   json["daemon_error"] = "not queried, because a repository is selected";
   json["journal"] = journal_files_json(health);
   json["history"] = history_files_json(history, health.history_reach);
@@ -430,6 +437,7 @@ int run(Context& context, const StatusOptions& options) {
   const auto& replicator = health->replicator;
   const bool is_complete = health->permission_errors.empty() && (!daemon || sees_zombies(*daemon));
   Json json = empty_status_json(context.common);
+  json["copied_hosts"] = copied_hosts(*health);
   json["problems"] = problems_json(problems);
   json["daemon"] = daemon ? status_json(*daemon) : Json();
   json["daemon_error"] = daemon ? Json() : Json(daemon.error().text());

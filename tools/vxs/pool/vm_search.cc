@@ -25,6 +25,9 @@ using SearchClock = std::chrono::steady_clock;
 using Names = std::set<std::string>;
 
 constexpr std::size_t kMaxStaysPerHost = 12;
+constexpr std::size_t kMaxVmNames = 8;
+/// Limits the histories that one reply of a holder causes to be fetched.
+constexpr std::size_t kMaxNewCopies = 8;
 /// The wait for a reply without which there is still an answer, and the wait for a first fetch.
 constexpr std::chrono::seconds kShortPoolWait{3}, kLongPoolWait{120};
 
@@ -117,7 +120,9 @@ class PoolSearcher {
     const bool has_started_here = std::ranges::any_of(result_.stays, [](const Stay& stay) {
       return !stay.copy && !stay.vm().migrated_in_at && !stay.vm().migrated_out_at;
     });
-    return has_started_here ? kShortPoolWait : kLongPoolWait;
+    const auto is_arrival = [](const Stay& stay) { return stay.vm().migrated_in_at.has_value(); };
+    const bool is_complete = is_located() && std::ranges::none_of(result_.stays, is_arrival);
+    return has_started_here || is_complete ? kShortPoolWait : kLongPoolWait;
   }
 
   void list_hosts() {
@@ -153,6 +158,9 @@ class PoolSearcher {
         is_ready = is_ready_after(kLongPoolWait);
       }
       add_copy(host, is_ready ? reply.get() : client::HostCopy{paths_.find(host), ""});
+      if (const auto added = result_.copies.find(host);
+          !is_ready && added != result_.copies.end() && added->second.is_stale())
+        added->second.warning = "an update of the copy has not finished";
     }
   }
 
@@ -169,6 +177,8 @@ class PoolSearcher {
   }
 
   Result<void> ask_holders() {
+    // The VM may have run here before this host was reinstalled.
+    if (result_.stays.empty() && !requested_.contains(own_name_)) unread_.insert(own_name_);
     while (!unread_.empty() && holder_error_.empty() && asked_ != names_) {
       const std::string name = *std::ranges::find_if(
           names_, [this](const std::string& each) { return !asked_.contains(each); });
@@ -182,10 +192,17 @@ class PoolSearcher {
       } else {
         Names candidates = unread_;
         for (const std::string& host : *without) candidates.erase(host);
+        if (candidates.size() > kMaxNewCopies) {
+          holder_error_ =
+              "too many histories to fetch; use --host, or run this command on a holder";
+          break;
+        }
         obtain(candidates);
+        unread_.erase(own_name_);
         VXS_TRY(search_histories());
       }
     }
+    unread_.erase(own_name_);
     return {};
   }
 
@@ -258,8 +275,7 @@ class PoolSearcher {
     if (!is_wanted) return;
     for (const std::string& each : {vm.first_name, vm.name}) {
       const std::string other = without_migration_suffix(each);
-      if (reader::is_vm_name_or_uuid(other) && names_.size() < kMaxStaysPerHost)
-        names_.insert(other);
+      if (reader::is_vm_name_or_uuid(other) && names_.size() < kMaxVmNames) names_.insert(other);
     }
     result_.stays.push_back(std::move(stay));
   }

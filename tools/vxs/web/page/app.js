@@ -51,13 +51,20 @@ function useView(view) {
 }
 
 /// Keeps the view, but not its fields, because their numbers mean something else on another host.
-function HostSelector({ view, copy }) {
+function HostSelector({ view, status, copy }) {
   const { rows } = useQuery(useHasPainted() ? 'pool-copies' : null, {}, { isImmutable: true });
   const earlier = Array.from(
     { length: copy?.earlier_histories ?? 0 },
     (_, i) => `${copy.host}~${i + 1}`,
   );
-  const names = new Set([memberName(), hostName(), ...earlier, ...rows.map((row) => row.host)]);
+  const copied = status?.copied_hosts ?? []; // These are known even without a quorum.
+  const names = new Set([
+    memberName(),
+    hostName(),
+    ...copied,
+    ...earlier,
+    ...rows.map((row) => row.host),
+  ]);
   const select = ({ target }) =>
     navigate(routeUrl(view, { host: target.value, since: '', until: '' }));
   return html`
@@ -83,7 +90,7 @@ function Header({ view, route, status, copy, openHelp }) {
         <small class="version" title=${version}>${version?.split('+')[0]}</small>
         ${!memberName() && hostName() && html`<span class="host">${hostName()}</span>`}
       </h1>
-      ${memberName() && html`<${HostSelector} view=${view} copy=${copy} />`}
+      ${memberName() && html`<${HostSelector} view=${view} status=${status} copy=${copy} />`}
       <nav id="views" aria-label="Views">
         ${tabs.map(
           ([key, name]) => html`
