@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <filesystem>
 #include <thread>
 #include <utility>
@@ -22,6 +23,10 @@ constexpr int kProbeRoundTrips = 5;
 constexpr std::chrono::milliseconds kMaxConnectWait{3000};
 /// After an inconclusive reply, the other endpoints get at least this much more time.
 constexpr std::chrono::milliseconds kMinSurveyGrace{200};
+/// An endpoint counts as silent after this time, or after this multiple of the time that the
+/// connection to another one took.
+constexpr std::chrono::milliseconds kMinPatience{1000};
+constexpr int kPatienceFactor = 4;
 /// Intervals between the probes of an endpoint: if it is usable, if only others are, and if none
 /// is.
 constexpr std::chrono::milliseconds kEndpointRefresh{5000}, kEndpointRetry{1000},
@@ -88,7 +93,8 @@ EtcdMembership to_membership(const etcdserverpb::MemberListResponse& response) {
         {.id = member.id(),
          .name = member.name(),
          .urls = {member.client_urls().begin(), member.client_urls().end()},
-         .is_learner = member.is_learner()});
+         .is_learner = member.is_learner(),
+         .peer_urls = {member.peer_urls().begin(), member.peer_urls().end()}});
   }
   std::ranges::sort(membership.members, {}, &EtcdMember::id);
   return membership;
@@ -114,7 +120,9 @@ Result<Endpoints::Connection> Endpoints::select() {
   collect_probes();
   start_probes(kEndpointRetry);
   if (views_changed_) {
+    const auto start = Clock::now();
     const ClusterView chosen = VXS_TRY(wait_for_cluster());
+    if (cluster_.members.empty()) first_connect_ = Clock::now() - start;
     cluster_ = chosen.membership;
     views_changed_ = false;
     discover();
@@ -125,7 +133,7 @@ Result<Endpoints::Connection> Endpoints::select() {
   return Connection{endpoints_[current_].channel, *endpoints_[current_].view};
 }
 
-std::string Endpoints::record_failure(const grpc::Status& status) {
+Error Endpoints::record_failure(const grpc::Status& status) {
   Endpoint& endpoint = endpoints_[current_++];
   endpoint.error = describe(endpoint, status);
   if (is_call_timeout(status) || status.error_code() == grpc::StatusCode::UNAVAILABLE) {
@@ -146,6 +154,27 @@ std::vector<ClusterView> Endpoints::survey() {
   const auto deadline = Clock::now() + connect_wait();
   while (is_probing() && Clock::now() < deadline) wait_for_probe(deadline);
   return views();
+}
+
+std::vector<ClusterView> Endpoints::latest_views(Clock::duration patience) {
+  collect_probes();
+  start_probes(kEndpointRetry);
+  for (const Endpoint& endpoint : endpoints_) {
+    const auto deadline = endpoint.probed_at + patience;
+    while (endpoint.probe && !endpoint.view && endpoint.error.message.empty() &&
+           Clock::now() < deadline)
+      wait_for_probe(deadline);
+  }
+  return views();
+}
+
+Endpoints::Clock::duration Endpoints::patience() const {
+  return std::clamp<Clock::duration>(first_connect_ * kPatienceFactor, kMinPatience,
+                                     kMaxConnectWait);
+}
+
+bool Endpoints::contains(const EtcdUrl& url) const {
+  return std::ranges::count(endpoints_, url, &Endpoint::url) > 0;
 }
 
 std::chrono::milliseconds Endpoints::connect_wait() const {
@@ -173,7 +202,7 @@ void Endpoints::start_probe(Endpoint& endpoint) {
     views_changed_ = true;
     auto channel = open_etcd_channel(endpoint.url, options_);
     if (!channel) {
-      endpoint.error = channel.error().text();
+      endpoint.error = {.message = channel.error().text()};
       return;
     }
     endpoint.channel = *std::move(channel);
@@ -191,11 +220,11 @@ void Endpoints::collect_probes() {
       if (const grpc::Status status = probe->finish(); status.ok()) {
         endpoint.view = {endpoint.url, probe->response.header().member_id(),
                          to_membership(probe->response)};
-        endpoint.error.clear();
+        endpoint.error = {};
       } else {
         endpoint.error = describe(endpoint, status);
         if (status.error_code() == grpc::StatusCode::PERMISSION_DENIED) {
-          endpoint.error += " for the member list. If this is etcd 3.5.28, upgrade it";
+          endpoint.error.message += " for the member list. If this is etcd 3.5.28, upgrade it";
         }
         endpoint.view.reset();
         endpoint.channel.reset();
@@ -245,10 +274,11 @@ Result<ClusterView> Endpoints::choose() const {
   }
   // An error from a server is more informative than a failure to connect.
   const Endpoint& best = *std::ranges::max_element(endpoints_, {}, [](const Endpoint& each) {
-    return std::pair(each.error.find("etcdserver:") != std::string::npos, each.is_connected());
+    return std::pair(each.error.message.find("etcdserver:") != std::string::npos,
+                     each.is_connected());
   });
-  if (!best.error.empty()) return io_error(best.error);
-  return io_error(describe(best, {grpc::StatusCode::DEADLINE_EXCEEDED, "Deadline Exceeded"}));
+  if (!best.error.message.empty()) return tl::unexpected(best.error);
+  return tl::unexpected(describe(best, {grpc::StatusCode::DEADLINE_EXCEEDED, "Deadline Exceeded"}));
 }
 
 bool Endpoints::is_conclusive(const ClusterView& view) const {
@@ -301,20 +331,25 @@ void Endpoints::discover() {
 
 void Endpoints::add(const std::vector<EtcdUrl>& urls) {
   for (const EtcdUrl& url : urls) {
-    if (std::ranges::count(endpoints_, url, &Endpoint::url) == 0) endpoints_.push_back({url});
+    if (!contains(url)) endpoints_.push_back({url});
   }
 }
 
-std::string Endpoints::describe(const Endpoint& endpoint, const grpc::Status& status) const {
+Error Endpoints::describe(const Endpoint& endpoint, const grpc::Status& status) const {
   std::string error = fmt::format("etcd at {}: ", endpoint.url.target);
   if (!endpoint.view && !endpoint.is_connected()) {
-    return error + "cannot connect; " + connection_advice(endpoint.url, options_);
+    return {.code = ECONNREFUSED,
+            .message = error + "cannot connect; " + connection_advice(endpoint.url, options_)};
   }
   error += status.error_message();
-  if (!is_call_timeout(status)) return error;
+  if (!is_call_timeout(status)) {
+    return {.code = status.error_code() == grpc::StatusCode::UNAVAILABLE ? EHOSTDOWN : 0,
+            .message = error};
+  }
   error += fmt::format("; no reply within {} ms", options_.call_timeout.count());
-  if (options_.timeout_setting.empty()) return error;
-  return error + ". If etcd is healthy but slow or distant, raise " + options_.timeout_setting;
+  if (!options_.timeout_setting.empty())
+    error += ". If etcd is healthy but slow or distant, raise " + options_.timeout_setting;
+  return {.code = ETIMEDOUT, .message = error};
 }
 
 }  // namespace vxs::replication

@@ -8,6 +8,8 @@
 #include <vector>
 
 #include "replication/etcd/etcd.hh"
+#include "replication/health/peer_links.hh"
+#include "replication/holder/inventory.hh"
 #include "replication/leader/ha_keys.hh"
 #include "replication/locks/local_locks.hh"
 #include "replication/locks/lock_store.hh"
@@ -35,6 +37,7 @@ struct PoolContents {
   std::map<std::string, HostReport> host_reports;             ///< the valid ones, by member
   std::map<std::string, std::vector<MemberReport>> standbys;  ///< by HA store
   PoolLocks locks;
+  PeerReports peer_reports;
 };
 /// Fails only if etcd does.
 [[nodiscard]] Result<PoolContents> read_pool_contents(Etcd& etcd);
@@ -43,6 +46,7 @@ struct PoolSnapshot {
   std::int64_t time = 0;  ///< in Unix seconds
   Result<PoolContents> contents;
   Result<EtcdHealth> etcd;
+  Result<CopySurvey> copies{};
   // The rest describes the machine that took the snapshot, and is available without etcd.
   std::string host;
   HostReport own_report;

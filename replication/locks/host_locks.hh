@@ -68,6 +68,10 @@ class HostLocks {
   /// earlier boot only after several calls have found no heartbeat from that boot.
   [[nodiscard]] Result<LockSyncResult> sync(std::chrono::milliseconds timeout);
 
+  /// Makes one attempt to show that this machine is running, although `problem` keeps it from
+  /// reporting its locks.
+  [[nodiscard]] Result<void> send_heartbeat_only(const std::string& problem);
+
   /// Makes one attempt to confirm that this host can be granted new locks. Fails like attach().
   [[nodiscard]] Result<LockView> check_ready();
 
@@ -87,6 +91,8 @@ class HostLocks {
   Result<LockSyncResult> try_sync();
   /// Deletes the reports of silent boots, from etcd and from `view`.
   Result<void> watch_other_boots(LockView& view, LockSyncResult& result);
+  /// Ends this host's saved locks that `release` has ended before etcd was restored.
+  Result<void> repeat_release(const ForcedRelease& release, const LockView& view);
   Result<Scan> scan(const LockView& view);
   /// Makes one lock match the local record, and returns its holders.
   Result<Holders> sync_disk(const std::string& disk, const LockView& view);
