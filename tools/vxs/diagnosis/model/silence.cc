@@ -23,7 +23,7 @@ std::string or_libvirt_log(const Lifecycle& vm, const std::string& xl_log) {
 
 /// A log keeps the name with which the domain was created, also after a rename or a migration.
 std::string name_in_logs(const Lifecycle& vm) {
-  return vm.first_name.empty() ? "NAME" : tools::shell_word(vm.first_name);
+  return vm.first_name.empty() ? "NAME" : shell_word(vm.first_name);
 }
 
 }  // namespace
