@@ -106,6 +106,7 @@ void print_status_json(const PoolSnapshot& snapshot, const client::PoolStatus& s
                                                 {"message", message},
                                                 {"advice", advice}}));
   }
+  fmt::print("{}", json_line("pool_summary", {{"message", status.summary()}}));
 }
 
 }  // namespace

@@ -17,6 +17,12 @@ vxs_add_test(hotplug
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/hotplug_test.py
   RUNS vxenstored-replicate)
 
+foreach(part Migrations Clocks Hosts)
+  vxs_add_test(pool_queries.${part}
+    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_queries_test.py ${part}
+    RUNS simulated_host vxenstored-copy vxenstored-replicate vxs)
+endforeach()
+
 # The copies of the hosts' histories.
 foreach(case dead_host absent_holder reinstallation size_limit membership memory faults)
   vxs_add_test(pool_copies_${case}
