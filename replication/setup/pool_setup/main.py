@@ -107,6 +107,7 @@ def main():
         return 2
     goal, hint = options.goal.format_map(vars(options)), None
     os.umask(0o022)
+    os.environ["PATH"] = os.environ.get("PATH", os.defpath) + ":/usr/local/sbin:/usr/sbin:/sbin"
     try:
         if os.geteuid() != 0:
             raise Error("permission denied", "run this command as root")

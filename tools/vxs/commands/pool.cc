@@ -1,10 +1,15 @@
 // `vxs pool`: executes `vxenstored-replicate pool`, so that vxs itself does not depend on gRPC.
+// The commands of vxs-pool-setup(8) execute pool-setup instead.
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstdlib>
+#include <filesystem>
 #include <iostream>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "daemon/client/pool_queries.hh"
@@ -26,16 +31,38 @@ Needs pool_needs(const std::vector<std::string>& arguments) {
   return {.subject = Subject::kPool, .modifies = !is_query};
 }
 
+bool is_pool_setup(const std::vector<std::string>& arguments) {
+  constexpr std::array<std::string_view, 8> kNames{"create", "add",        "join",   "remove",
+                                                   "renew",  "replace-ca", "backup", "restore"};
+  return !arguments.empty() && std::ranges::count(kNames, arguments[0]) != 0;
+}
+
+std::string pool_setup_program() {
+  std::error_code ignored;
+  const auto prefix =
+      std::filesystem::read_symlink("/proc/self/exe", ignored).parent_path().parent_path();
+  const auto built = prefix / "replication/pool-setup";
+  return std::filesystem::exists(built, ignored) ? built : prefix / "lib/vxenstored/pool-setup";
+}
+
 int run(Context& context, const PoolOptions& options) {
+  std::vector<std::string> words = options.arguments;
+  if (words.size() == 2 && words[0] == "help") words = {words[1], "--help"};
   std::vector<std::string> args = prepare_pool_command(context.common);
+  if (is_pool_setup(words)) {
+    // pool-setup rejects --config and --json, rather than doing something unexpected.
+    const auto selection = source_arguments(context.common, Subject::kPool);
+    words.insert(words.end(), selection.begin(), selection.end());
+    args = {pool_setup_program()};
+  }
   if (context.json()) args.emplace_back("--json");
-  args.insert(args.end(), options.arguments.begin(), options.arguments.end());
+  args.insert(args.end(), words.begin(), words.end());
   std::vector<char*> argv;
   argv.reserve(args.size() + 1);
   for (std::string& arg : args) argv.push_back(arg.data());
   argv.push_back(nullptr);
-  execvp(kReplicatorProgram, argv.data());
-  Error error = os_error("cannot execute", kReplicatorProgram, errno).value();
+  execvp(argv[0], argv.data());
+  Error error = os_error("cannot execute", args[0], errno).value();
   error.hint = std::string("vxs pool needs ") + kReplicatorProgram +
                ", which is packaged separately because it depends on gRPC";
   print_error(error);
