@@ -335,6 +335,10 @@ Result<void> Copy::maintain() {
       VXS_TRY(verify(epoch.number));
   }
   record_.maintained_us = now_us;
+  if (!std::exchange(progress_.failures, {}).empty()) record_.stamps.clear();
+  // A fetch compacts only when it is complete.
+  if (!record_.is_complete)
+    (void)compact(std::chrono::steady_clock::now() + std::chrono::seconds(3));
   VXS_TRY(compactor_->remove_superseded());
   // A fetch can replace the newest epoch with its end.
   if (record_.max_bytes != 0 && own_bytes() > own_allowance()) record_.stamps.clear();

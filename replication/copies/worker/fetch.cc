@@ -16,6 +16,7 @@ namespace {
 using SteadyClock = std::chrono::steady_clock;
 
 constexpr std::size_t kMaxStamps = 8;
+constexpr std::uint64_t kMaxFailures = 5;
 /// The newest epoch may take this many turns at once.
 constexpr int kTurnsForNewest = 10;
 
@@ -73,13 +74,13 @@ class Fetcher {
     // When an epoch has just ended, its last changes come first, so that no hole appears.
     if (manifest_.epochs.size() > 1 && held(manifest_.epochs.back()) == nullptr) {
       const Epoch& previous = manifest_.epochs[manifest_.epochs.size() - 2];
-      if (held(previous) != nullptr) VXS_TRY(fetch_epoch(previous, start_));
+      if (held(previous) != nullptr) VXS_TRY(fetch_older(previous, start_));
     }
     bool is_done = VXS_TRY(fetch_epoch(manifest_.epochs.back(), start_ + kTurnsForNewest * turn_));
     if (is_current_ && has_head()) VXS_TRY(take_head());
     slices_ = 0;
     for (const Epoch& epoch : manifest_.epochs | std::views::reverse | std::views::drop(1)) {
-      if (is_done) is_done = VXS_TRY(fetch_epoch(epoch, start_ + turn_));
+      if (is_done) is_done = VXS_TRY(fetch_older(epoch, start_ + turn_));
     }
     if (is_current_) VXS_TRY(take_pins());
     record_.is_complete = is_done;  // Any damage that the next steps find resets it.
@@ -157,6 +158,16 @@ class Fetcher {
       VXS_TRY(make_room());
     }
     return true;
+  }
+
+  /// Like fetch_epoch(), but damage at the source must not block the other epochs.
+  Result<bool> fetch_older(const Epoch& offered, Deadline deadline) {
+    if (progress_.failures.contains(offered.number) &&
+        progress_.failures[offered.number] >= kMaxFailures)
+      return true;
+    auto result = fetch_epoch(offered, deadline);
+    if (!result && result.error().code != EPIPE) ++progress_.failures[offered.number];
+    return result;
   }
 
   /// Returns the part of the epoch that the next slice continues, or nullopt if there is none.
@@ -296,6 +307,11 @@ class Fetcher {
 
 Result<void> fetch(Copy& copy, Source& source, const FollowPolicy& policy,
                    std::chrono::milliseconds turn) {
+  // A source could answer each request just in time.
+  constexpr std::chrono::seconds kMaxOvertime{900};
+  if (turn.count() != 0)
+    ::alarm(
+        static_cast<unsigned>((kTurnsForNewest * turn + kMaxOvertime) / std::chrono::seconds(1)));
   return Fetcher(copy, source, turn).run(policy);
 }
 

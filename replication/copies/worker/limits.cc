@@ -135,8 +135,10 @@ Result<Workplace> confine_worker(const std::string& repository, bool writes) {
                                          {"/dev/null", Access::kOwn},
                                          {"/dev/urandom", Access::kRead},
                                          {"/etc/ld.so.cache", Access::kRead}};
-  for (const std::string_view directory : split_nonempty(programs, ':'))
-    grants.push_back({std::string(directory), Access::kRun});
+  for (const std::string_view directory : split_nonempty(programs, ':')) {
+    for (const char* suffix : {"", "/../lib", "/../libexec"})
+      grants.push_back({std::string(directory) + suffix, Access::kRun});
+  }
   (void)::prctl(PR_SET_NO_NEW_PRIVS, 1UL, 0UL, 0UL, 0UL);
   (void)confinement::restrict_files(grants);
   return place;

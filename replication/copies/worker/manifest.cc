@@ -119,6 +119,7 @@ Progress Progress::read(RepositoryFiles& files) {
           parse_numbers(fields.lines("pinned")),
           parse_numbers(fields.lines("unfit")),
           parse_numbers(fields.lines("earlier")),
+          parse_numbers(fields.lines("failures")),
           fields.number("expiry-skew-us"),
           fields.count("slice-commits"),
           fields.count("unindexed")};
@@ -133,6 +134,7 @@ Result<void> Progress::write(RepositoryFiles& files) const {
   fields.add("rewound", format_numbers(rewound));
   fields.add("unfit", format_numbers(unfit));
   fields.add("earlier", format_numbers(earlier));
+  fields.add("failures", format_numbers(failures));
   fields.add_number("expiry-skew-us", expiry_skew_us);
   fields.add_number("slice-commits", slice_commits);
   fields.add_number("unindexed", unindexed);

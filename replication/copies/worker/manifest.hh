@@ -55,6 +55,7 @@ struct Progress {
   EpochNumbers pinned;        ///< See Manifest::pinned.
   EpochNumbers unfit;    ///< The allowance that was too small even for the end of the newest epoch.
   EpochNumbers earlier;  ///< The earlier copies that have been fetched, even if they are gone.
+  EpochNumbers failures;  ///< The failed fetches of older epochs since the last maintenance.
   std::int64_t expiry_skew_us = 0;  ///< How far the original's AgeClock is ahead of the copy's.
   std::uint64_t slice_commits = kMaxSliceCommits;
   std::uint64_t unindexed = 0;  ///< Commits.

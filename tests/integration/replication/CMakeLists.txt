@@ -13,7 +13,7 @@ vxs_optimise(replication_integration_test)
 vxs_test_program(copy-driver SOURCES copy_driver.cc LINK vxs_replication)
 set_target_properties(copy-driver PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/replication)
 add_dependencies(copy-driver vxenstored-copy)
-foreach(suite Following Holders Limits Faults Random)
+foreach(suite Following Holders Limits Faults Crashes Random)
   string(TOLOWER ${suite} name)
   vxs_add_test(follow_${name}
     COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/follow_test.py ${suite}

@@ -73,7 +73,7 @@ class Machine(SimulatedHost):
         self.advance(8 * DAY)
         self.work()
 
-    def redact(self, path="/secret"):
+    def redact(self, path="/plan"):
         self.vxs("redact", "--yes", path)
 
     def reinstall(self):
@@ -173,7 +173,7 @@ class Following(CopyTest):
 
     def test_adopted_history_with_a_hole(self):
         self.start(2)
-        self.host.write("/secret", "hunter2")
+        self.host.write("/plan", "hunter2")
         self.host.redact()
         self.host.work()
         self.host.shut_down()
@@ -196,14 +196,14 @@ class Following(CopyTest):
     def test_standby_converges_without_fetching_everything(self):
         self.start(3)
         self.converge()
-        self.host.write("/secret", "hunter2")
+        self.host.write("/plan", "hunter2")
         self.host.end_epoch()
         self.host.shut_down()
         self.take_over(self.copy)
         self.converge(self.host, self.copy, converges=1)
         self.assertEqual(self.host.earlier(), [])
         self.assertTrue(self.host.holds("hunter2"), "the diverged epoch was rewound, and not replaced")
-        self.assertIn("has not applied a redaction", self.machine().error(self.copy, redact="/secret"))
+        self.assertIn("has not applied a redaction", self.machine().error(self.copy, redact="/plan"))
         self.copy.redact()
         self.converge(self.host, self.copy, converges=1)
         self.assertFalse(self.host.holds("hunter2"))
@@ -225,9 +225,10 @@ class Holders(CopyTest):
         for epochs in 1, 2:
             self.setUp()
             self.start(epochs)
-            self.host.write("/secret", "hunter2")
+            self.host.write("/plan", "hunter2")
             away = self.machine()
             self.converge(away)
+            self.assertTrue(away.holds("hunter2"))
             self.host.redact()
             self.converge()
             self.copy.step_clock(DAY)
@@ -253,7 +254,7 @@ class Holders(CopyTest):
 
     def test_reinstalled_host_keeps_its_earlier_history(self):
         self.start(2)
-        self.host.write("/secret", "hunter2")
+        self.host.write("/plan", "hunter2")
         away, reader = self.machine(), self.machine()
         self.converge(away)
         self.converge()
@@ -426,6 +427,18 @@ class Faults(CopyTest):
         self.copy.environment["PATH"] = f"{wrapper.parent}:{os.environ['PATH']}"
         self.assertTrue(self.copy.follow(self.host)["is_complete"])
 
+    def test_unreadable_epoch_does_not_block_older_ones(self):
+        self.start(3)
+        self.converge()
+        for pack in self.copy.history.glob("objects/pack/pack-2-*.pack"):
+            pack.write_bytes(bytes(100))
+        reader = self.machine()
+        errors = [reader.error(self.copy) for _ in range(6)]
+        self.assertIn("cannot fetch epoch 2", errors[0])
+        self.assertEqual(reader.epochs(), [1, 3])
+        reader.maintain()
+        self.converge(reader)
+
     def test_damaged_copy_heals(self):
         self.start(3)
         self.converge()
@@ -437,6 +450,35 @@ class Faults(CopyTest):
                         damage(path)
                     self.copy.maintain()
                     self.converge()
+
+
+class Crashes(CopyTest):
+    def test_kill_before_each_rename(self):
+        if not shutil.which("strace") or run("strace", "true", check=False).returncode:
+            self.skipTest("needs strace")
+        self.start(2)
+        self.host.write("/plan", "hunter2")
+        self.converge()
+        self.host.redact()
+        self.host.end_epoch()
+        for count in range(1, 1000, quick_or_full(4, 1)):
+            copy, leader = self.machine(), self.machine()
+            shutil.copytree(self.copy.history, copy.history)
+            ours, theirs = socket.socketpair()
+            with subprocess.Popen([WORKER, "serve", self.host.history], stdin=theirs), ours, theirs:
+                status = subprocess.call(["strace", "-o", os.devnull, f"-einject=/^rename:signal=KILL:when={count}",
+                                          WORKER, "follow", copy.history], stdin=ours)
+            with self.subTest(count):
+                copy.git("fsck")
+                copy.query("log")
+                shutil.copytree(copy.history, leader.history)
+                self.take_over(leader)
+                leader.cut_power()
+                self.converge(copy)
+                self.assertEqual((copy.earlier(), copy.holds("hunter2")), ([], False))
+            if status == 0:
+                break
+        self.assertGreater(count, 20)
 
 
 class Random(CopyTest):
@@ -473,9 +515,9 @@ class Random(CopyTest):
                 host.cut_power()
                 host.boot()
             elif action == "secret":
-                host.write(f"/secret{len(redacted)}", f"hunter{len(redacted)}x")
+                host.write(f"/plan{len(redacted)}", f"hunter{len(redacted)}x")
             else:
-                host.redact(f"/secret{len(redacted)}")
+                host.redact(f"/plan{len(redacted)}")
                 redacted.append(f"hunter{len(redacted)}x")
             host.sync()
             copy, other = choose.sample(copies, 2)

@@ -33,7 +33,7 @@ vxs_test(vxs_integration_test
     vm_test.cc
     watches_test.cc
   LINK vxs_migration vxs_tool vxs_test_history
-  RUNS fakexen vxenstored vxs
+  RUNS copy-driver fakexen vxenstored vxs
   LABELS sanitize_long
   SANITIZERS_SKIP QueryLatencyTest.* VxsDiagnosisTest.MemoryIsBounded*)
 

@@ -1,12 +1,14 @@
 // Measures the CPU time of history queries. The history is that of a host that periodically starts
 // VMs while guests write. It has 20,000 changes by default, and one million changes when run by
-// `tests/long queries`.
+// `tests/long queries`. Each query also runs on a copy.
 #include <gtest/gtest.h>
 #include <sys/resource.h>
 
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
 
+#include "store/base/subprocess.hh"
 #include "tests/support/history/busy_history.hh"
 #include "tests/support/long_run.hh"
 #include "tests/support/run_vxs.hh"
@@ -41,10 +43,31 @@ class QueryLatencyTest : public ::testing::Test {
         << outcome.out.substr(0, 500) << outcome.err;
     const double threshold_ms = std::getenv("VXS_THRESHOLDS") != nullptr ? 100 : 1000;
     EXPECT_LE(cpu_ms, threshold_ms);
+
+    arguments[1] = copy;
+    const test::VxsResult on_copy = test::run_vxs(arguments);
+    const double copy_ms = children_cpu_ms() - before - cpu_ms;
+    std::printf("%7.1f ms    on the copy\n", copy_ms);
+    EXPECT_NE(on_copy.out.find(expected_output), std::string::npos) << on_copy.err;
+    // The addition covers the noise of a single measurement.
+    EXPECT_LE(copy_ms, 2 * cpu_ms + (std::getenv("VXS_THRESHOLDS") != nullptr ? 5 : 1000));
+  }
+
+  void fetch_copy() {
+    const auto build = std::filesystem::path(test::vxs_binary()).parent_path().parent_path();
+    const double before = children_cpu_ms();
+    const auto fetched = capture_output(
+        {.arguments = {build / "replication/copy-driver", copy, "source=" + repository}});
+    ASSERT_TRUE(fetched && fetched->wait_status == 0);
+    rusage usage{};
+    getrusage(RUSAGE_CHILDREN, &usage);
+    std::printf("%7.1f ms  fetch (both sides); largest process: %ld MiB\n",
+                children_cpu_ms() - before, usage.ru_maxrss / 1024);
   }
 
   support::TempDir scratch{support::scratch_parent()};
   std::string repository = scratch.path() + "/history.git";
+  std::string copy = scratch.path() + "/copy.git";
 };
 
 TEST_F(QueryLatencyTest, QueriesStayWithinCpuThreshold) {
@@ -52,6 +75,7 @@ TEST_F(QueryLatencyTest, QueriesStayWithinCpuThreshold) {
   options.changes = support::run_size(options.changes);
   options.epochs = 30;
   const std::string middle = std::to_string(write_busy_history(repository, options) / 2);
+  fetch_copy();
   measure({"log", "-n", "20"}, "data/key");
   measure({"log", "/tool/seldom"}, "create /tool/seldom 1");
   measure({"log", "early:"}, "dom0: create early (dom2)");
