@@ -1,6 +1,8 @@
 vxs_library(vxs_replication
   SOURCES
+    copies/copies.cc
     etcd/discovery.cc
+    pool/machines.cc
     pool/members.cc
     journal/journal_chunks.cc
     journal/upload_planner.cc
@@ -35,13 +37,39 @@ vxs_library(vxs_replication
     vms/pool_vms.cc
     vms/vm_entry.cc
     vms/vm_list.cc
+    holder/allowance.cc
+    holder/copy_files.cc
+    holder/copy_set.cc
+    holder/host_follower.cc
+    holder/inventory.cc
+    holder/own_history.cc
+    holder/policy.cc
+    holder/query_socket.cc
+    holder/requests.cc
     health/change_tracker.cc
+    health/copy_checks.cc
     health/etcd_checks.cc
     health/host_checks.cc
     health/lock_checks.cc
+    health/peer_links.cc
     health/pool_checks.cc
     health/pool_snapshot.cc
-  LINK vxs_client_query vxs_journal)
+  LINK vxs_client_query vxs_history)
+
+vxs_executable(vxenstored-copy
+  SOURCES
+    copies/worker/channel.cc
+    copies/worker/copy.cc
+    copies/worker/epoch_view.cc
+    copies/worker/fetch.cc
+    copies/worker/limits.cc
+    copies/worker/main.cc
+    copies/worker/manifest.cc
+    copies/worker/reconcile.cc
+    copies/worker/server.cc
+    copies/worker/slices.cc
+    copies/worker/source.cc
+  LINK vxs_history_writer vxs_runtime)
 
 # The etcd client and the program need gRPC.
 if(NOT gRPC_FOUND)
@@ -55,6 +83,7 @@ vxs_library(vxs_replication_grpc
     grpc/client.cc
     grpc/endpoints.cc
     grpc/member_metrics.cc
+    grpc/peer_probe.cc
     grpc/tcp_listener.cc
     grpc/tls.cc
     grpc/tunnel.cc
@@ -63,11 +92,13 @@ vxs_protobuf_sources(vxs_replication_grpc GRPC grpc/etcd.proto grpc/tunnel.proto
 
 vxs_executable(vxenstored-replicate
   SOURCES
+    app/copy_service.cc
     app/daemon_watchdog.cc
     app/driver.cc
     app/exit_status.cc
     app/fence_command.cc
     app/pool_bootstrap.cc
+    app/pool_copies.cc
     app/pool_leadership.cc
     app/pool_status.cc
     app/pool_locks.cc
@@ -84,6 +115,7 @@ vxs_executable(vxenstored-replicate
     app/mirror_command.cc
     app/options.cc
     app/os.cc
+    app/records_command.cc
     app/serve_command.cc
     app/setup_command.cc
     app/status_file.cc
@@ -91,6 +123,7 @@ vxs_executable(vxenstored-replicate
     app/usage.cc
     app/vm_publisher.cc
   LINK vxs_replication_grpc)
+add_dependencies(vxenstored-replicate vxenstored-copy)
 set_target_properties(vxenstored-replicate PROPERTIES VXS_USES_GRPC ON)
 
 # In a build tree, vxenstored-replicate finds the set-up program in its own directory.

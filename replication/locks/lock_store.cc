@@ -6,6 +6,7 @@
 #include <cerrno>
 
 #include "protocol/escape.hh"
+#include "replication/pool/machines.hh"
 #include "replication/pool/members.hh"
 
 namespace vxs::replication {
@@ -129,11 +130,12 @@ Result<std::int64_t> commit_or_fail(Etcd& etcd, const Transaction& transaction) 
 }
 
 Result<std::vector<std::string>> read_etcd_urls(Etcd& etcd) {
-  const std::vector<Member> members = VXS_TRY(read_members(etcd));
+  const std::vector<PoolMachine> machines = VXS_TRY(read_machines(etcd));
   std::vector<std::string> urls;
-  for (const Member& member : members) {
-    if (member.runs_etcd)
-      urls.push_back("https://" + member.address.substr(0, member.address.rfind(':')));
+  for (const PoolMachine& machine : machines) {
+    const auto address = parse_address(machine.address);
+    if (machine.runs_etcd && address)
+      urls.push_back("https://" + address->substr(0, address->rfind(':')));
   }
   return urls;
 }

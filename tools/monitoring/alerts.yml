@@ -358,6 +358,16 @@ groups:
             Renew it, or hosts will lose their connection to etcd. `vxs status` shows the details
             and the remedy.
 
+      - alert: XenstoreCopyStale
+        expr: vxenstored_problem{problem="copy-stale"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A copy of a history is old or missing, as seen from {{ $labels.instance }}
+          description: >-
+            If the host fails, its last changes may be unavailable. `vxs status` shows the details
+            and the remedy.
+
       - alert: XenstoreHaDegraded
         expr: vxenstored_problem{problem="ha-degraded"} == 1
         for: 1m
@@ -398,6 +408,15 @@ groups:
           summary: The etcd endpoints of {{ $labels.instance }} are not one cluster
           description: >-
             Hosts may disagree about the disk locks. `vxs status` names the endpoints.
+
+      - alert: XenstoreEtcdPeersUnchecked
+        expr: vxenstored_problem{problem="etcd-peers-unchecked"} == 1
+        for: 1m
+        labels: {severity: info}
+        annotations:
+          summary: Some links between etcd's members are not probed, as seen from {{ $labels.instance }}
+          description: >-
+            A closed peer port would not be reported. `vxs status` names the members.
 
       - alert: XenstoreLockSaved
         expr: vxenstored_problem{problem="lock-saved"} == 1

@@ -8,7 +8,7 @@ import shutil
 import sys
 import tempfile
 
-from . import backup, commands
+from . import authority, backup, commands
 from .machine import Machine, parse_address, parse_name
 from .system import Error, require_programs
 
@@ -27,8 +27,9 @@ def _parse_host(text):
 
 
 def _add_command(parsers, function, goal, description):
-    parser = parsers.add_parser(function.__name__, help=description, description=description,
-                                epilog="See vxs-pool-setup(8).", allow_abbrev=False)
+    parser = parsers.add_parser(function.__name__.replace("_", "-"), help=description,
+                                description=description, epilog="See vxs-pool-setup(8).",
+                                allow_abbrev=False)
     parser.set_defaults(plan=function, goal=goal)
     parser.add_argument("--dry-run", action="store_true", help="Show the plan and change nothing")
     parser.add_argument("--timeout", type=_parse_seconds, default=60, metavar="SECONDS",
@@ -54,7 +55,7 @@ def _parser():
     role = parser.add_mutually_exclusive_group()
     role.add_argument("--etcd", action=argparse.BooleanOptionalAction,
                       help="Run etcd on the host (default: on the first three machines)")
-    role.add_argument("--witness", action="store_true", help="Run only etcd, and no VMs")
+    role.add_argument("--witness", action="store_true", help="Run etcd, but no VMs")
 
     parser = _add_command(parsers, commands.join, "join the pool", "Join this machine to a pool")
     parser.add_argument("file", **file, help="The file that 'vxs pool add' wrote")
@@ -64,6 +65,9 @@ def _parser():
 
     _add_command(parsers, commands.renew, "renew the certificates",
                  "Renew this machine's certificates")
+
+    _add_command(parsers, authority.replace_ca, "replace the CA",
+                 "Replace the CA and all keys; the other machines must then join again")
 
     parser = _add_command(parsers, backup.backup, "back up the pool", "Back up etcd and the CA")
     parser.add_argument("file", **file, help="The file to write")
@@ -103,6 +107,7 @@ def main():
         return 2
     goal, hint = options.goal.format_map(vars(options)), None
     os.umask(0o022)
+    os.environ["PATH"] = os.environ.get("PATH", os.defpath) + ":/usr/local/sbin:/usr/sbin:/sbin"
     try:
         if os.geteuid() != 0:
             raise Error("permission denied", "run this command as root")

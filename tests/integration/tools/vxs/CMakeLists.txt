@@ -33,7 +33,7 @@ vxs_test(vxs_integration_test
     vm_test.cc
     watches_test.cc
   LINK vxs_migration vxs_tool vxs_test_history
-  RUNS fakexen vxenstored vxs
+  RUNS copy-driver fakexen vxenstored vxs
   LABELS sanitize_long
   SANITIZERS_SKIP QueryLatencyTest.* VxsDiagnosisTest.MemoryIsBounded*)
 
@@ -94,6 +94,10 @@ vxs_add_test(clock_error
 vxs_add_test(source_choice
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/source_choice_test.py
   RUNS vxenstored vxs)
+
+vxs_add_test(other_host
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/other_host_test.py
+  RUNS simulated_host vxs)
 
 vxs_add_test(git_as_owner
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/git_as_owner_test.py

@@ -267,13 +267,18 @@ class OutputTest(unittest.TestCase):
         etcd += ["--listen-client-urls", url, "--advertise-client-urls", url]
         etcdctl = ["etcdctl", "--endpoints", url]
         with self.background(etcd, stderr=subprocess.DEVNULL):
-            member = [*etcdctl, "put", "/vxs/pool/member/host-a", "address=127.0.0.1"]
+            member = [*etcdctl, "put", "/vxs/pool/member/host-a", f"address=127.0.0.1:{free_port() - 1}"]
             eventually(lambda: subprocess.run(member, capture_output=True).returncode == 0)
             with self.background([REPLICATE, *options, *COMMANDS["mirror"]]):
                 eventually(lambda: any(line.get("state") == "mirroring" for line in
                                        self.vxs("pool", options=options, may_be_empty=True)))
                 self.check_locks(options)
                 self.vxs("status")
+                subprocess.run([*etcdctl, "put", "/vxs/pool/member/host-b", "address=127.0.0.1:1"], check=True)
+                copies = [REPLICATE, *options, "pool", "copies"]
+                subprocess.run([*copies, "--holders", "host-a"], check=True)
+                eventually(lambda: b"absent" in subprocess.run(copies, capture_output=True).stdout)
+                self.vxs("pool", "copies", options=options)
             # This host has no Xen, so add a VM by hand now that the mirror has stopped.
             key = "/vxs/vm/host-a/11111111-2222-3333-4444-555555555555"
             vm = {"domid": 7, "name": "web1", "since": "2026-12-19T23:00:01Z"}
@@ -283,6 +288,13 @@ class OutputTest(unittest.TestCase):
                 self.assertFalse(read()["removed"])
                 subprocess.run([*etcdctl, "del", key], check=True)
                 eventually(lambda: read()["removed"])
+
+    def check_other_host(self):
+        (self.dir / "copies").mkdir()
+        (self.dir / "copies/host-b.git").symlink_to(self.dir / "history.git")
+        config = self.dir / "copies.toml"
+        config.write_text(f"[replication]\netcd = ['http://127.0.0.1:1']\ncopies-dir = '{self.dir}/copies'\n")
+        self.assertEqual(self.vxs("why", "web1", options=["--config", config])[1]["host"], "host-b")
 
     def check_locks(self, options):
         (self.dir / "disks").mkdir()
@@ -296,6 +308,7 @@ class OutputTest(unittest.TestCase):
         expected = set(KINDS)
         with self.subTest("recorded host"):
             self.check_recorded_host()
+            self.check_other_host()
         daemon = [BUILD / "daemon/vxenstored", "--no-fork", "--xen", "off"]
         with self.background(daemon), WireClient() as client:
             eventually(lambda: client.connect_ex(str(self.dir / "run/socket")) == 0)
@@ -307,7 +320,7 @@ class OutputTest(unittest.TestCase):
             else:
                 package = "etcd-server, etcd-client" if REPLICATE.exists() else "libgrpc++-dev"
                 print(f"\nSKIP: missing package: {package}", flush=True)
-                expected -= {"pool_store", "pool_vm", "pool_problem", "disk_lock"}
+                expected -= {"pool_store", "pool_vm", "pool_problem", "pool_copy", "pool_summary", "disk_lock"}
         self.assertEqual(self.seen, expected)
 
 
