@@ -6,7 +6,19 @@ vxs_test_program(fake_vm
 # The commands in docs/how-to/pool.md, on simulated machines.
 vxs_add_test(pool_guide
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_guide_test.py Guide
-  RUNS vxenstored vxenstored-replicate vxs)
+  RUNS simulated_host vxenstored-replicate)
+
+# An administrator's procedures, in known dangerous orders and in random ones.
+function(vxs_procedures_test name)
+  vxs_add_test(procedures_${name}
+    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/procedures_test.py ${ARGN}
+    RUNS simulated_host vxenstored-replicate)
+endfunction()
+vxs_procedures_test(rejoin rejoin)
+vxs_procedures_test(old_cluster old-cluster)
+vxs_procedures_test(used_image used-image)
+vxs_procedures_test(random_three_hosts --seed 344 --steps 6)
+vxs_procedures_test(random_four_hosts --seed 319 --steps 6)
 
 # The hotplug script block-pool, and the wait for disk locks at boot.
 vxs_add_test(hotplug

@@ -16,8 +16,8 @@ from procedures.xen_host import VMS, create_pool, report
 REGRESSIONS = {
     "rejoin": "start! web1 host-a; save web1; kill host-a; release! host-a; remove! host-a; "
               "start! web1 host-b; stop web1; rejoin! host-a; resume! web1 host-a",
-    "old-cluster": "start! web1 host-c; kill host-a; kill host-c; restore host-b local; release! host-a; "
-                   "release! host-c; start! web1 host-b; boot host-a; boot host-c",
+    "old-cluster": "start! web1 host-c; kill host-a host-c; restore host-b local; release! host-a; "
+                   "release! host-c; start! web1 host-b; boot host-a host-c; start! web2 host-c",
     "used-image": "start! web1 host-a; save web1; back_up!; resume! web1 host-a; stop web1; kill host-a; "
                   "boot host-a; restore host-a backup; rejoin! host-b; rejoin! host-c",
 }
@@ -41,29 +41,48 @@ def possible_steps(admin):
         "start": (2 * (len(VMS) - len(model.running)), [place for place in places if place[0] not in model.running]),
         "resume": (2, [place for place in places if place in model.images and not model.has_lost_release(*place)]),
         "migrate": (2, [place for place in places if place[0] in model.running]),
-        "save": (5, zip(model.running)),
+        "save": (2, zip(model.running)),
         "stop": (2, zip(model.running)),
-        "kill": (3, zip(on + [host for host, _ in saved if host in on])),
-        "boot": (2 * len(off), zip(off)),
+        "kill": (1 if off else 4, [*zip(on), *itertools.combinations(on, 2)]),
+        "shut_down": (1 if off else 4, zip(model.running.values())),
+        "boot": (2 * len(off), [*zip(off), *[off] * len(off)]),
         "release": (1 + 2 * len(dead), [*zip(members + 5 * dead), *saved]),
-        "remove": (1 + 3 * len(dead), zip(members + 5 * dead)),
+        "remove": (1 + 6 * len(dead), zip(members + 5 * dead)),
         "rejoin": (0.5 + 3 * len(outside), zip(others + 5 * outside)),
         "back_up": (1 if admin.backup else 3, [()] * len(model.serving())),
-        "restore": (1 if model.has_quorum() else 6, sources),
+        "restore": (1 if model.has_quorum() else 20, sources),
         "status": (1, zip(sorted(model.on & model.cluster.joined)))}
+
+
+def start_all(admin, rng):
+    return (f"start! {vm} {rng.choice(sorted(admin.model.on))}" for vm in VMS)
 
 
 def random_schedule(admin, rng, count):
     """Yields each step once the previous one has run. In the end, every VM must be able to start."""
+    yield from start_all(admin, rng)
     for _ in range(count):
         steps = {name: (weight, choices) for name, (weight, arguments) in possible_steps(admin).items()
                  if (choices := list(arguments))}
         name, = rng.choices(list(steps), [weight for weight, _ in steps.values()])
         yield " ".join([name + "!" * (name in REFUSABLE and rng.random() < 0.7), *rng.choice(steps[name][1])])
     yield "repair"
-    for vm in VMS:
-        if vm not in admin.model.running:
-            yield f"start! {vm} {rng.choice(sorted(admin.model.on))}"
+    yield from [f"stop {vm}" for vm in admin.model.running]
+    yield from start_all(admin, rng)
+
+
+def perform(admin, step):
+    """Runs one step, and probes the pool if the step may have left a disk unprotected."""
+    model, (name, *arguments) = admin.model, step.replace("!", "").split()
+    on, joined = model.on.copy(), model.cluster.joined.copy()
+    try:
+        admin.perform(name, *arguments, **({"insist": True} if "!" in step else {}))
+    except BadAdvice:
+        admin.probe()
+        raise
+    if (model.on - on or model.cluster.joined != joined or name == "restore" or model.has_obsolete_quorum()
+            or name == "stop" and model.images):
+        admin.probe()
 
 
 def run(seed, options):
@@ -78,15 +97,11 @@ def run(seed, options):
             for step in steps:
                 done.append(step.strip())
                 report(f"== {done[-1]}")
-                name, *arguments = step.replace("!", "").split()
-                state = admin.model.on.copy(), admin.model.cluster.joined.copy()
                 try:
-                    admin.perform(name, *arguments, **({"insist": True} if "!" in step else {}))
+                    perform(admin, step)
                 except BadAdvice as error:
                     failures.append(f"{done[-1]}: {error}")
                     report(f"FAILED: {error}")
-                if name in ("release", "restore") or admin.model.on - state[0] or admin.model.cluster.joined != state[1]:
-                    admin.probe()
             admin.probe()
         except SafetyViolation as error:
             failures.append(str(error))

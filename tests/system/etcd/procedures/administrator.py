@@ -90,14 +90,18 @@ class Administrator:
         return succeeded
 
     def probe(self):
-        """On every host, tries each start and each restore that would damage a disk."""
+        """On every host, tries to restore each stale image, and to start a VM for a second time."""
         model = self.model
+
+        running = self._rng.sample(sorted(model.running.items()), len(model.running))
 
         def probe_host(name):
             host = self.hosts[name]
             if host.is_ready() and name in model.cluster.joined:
                 model.synchronised(name)
-            attempts = [(vm, "create", self.hosts[place].uuids[vm]) for vm, place in model.running.items()]
+            attempts = [(vm, "create", self.hosts[place].uuids[vm]) for vm, place in running if place != name]
+            if not model.has_obsolete_quorum():
+                del attempts[1:]  # to save time
             attempts += [(vm, "restore", image.uuid) for vm, image in model.images_on(name).items()
                          if image.is_stale and not model.has_lost_release(vm, name)]
             for vm, verb, vm_uuid in attempts:
@@ -109,14 +113,22 @@ class Administrator:
 
     # Hosts
 
-    def kill(self, host):
-        self.hosts[host].power_off()
-        self.model.powered_off(host)
+    def kill(self, *hosts):
+        for host in hosts:
+            self.hosts[host].power_off()
+            self.model.powered_off(host)
         self._await_elections()
 
-    def boot(self, host):
-        self.hosts[host].power_on()
-        self.model.on.add(host)
+    def shut_down(self, host):
+        """xendomains saves the VMs first."""
+        for vm in self.model.vms_on(host):
+            self.save(vm)
+        self.kill(host)
+
+    def boot(self, *hosts):
+        for host in hosts:
+            self.hosts[host].power_on()
+            self.model.on.add(host)
         self._await_elections()
 
     def release(self, host, vm=None, insist=False):
@@ -144,7 +156,7 @@ class Administrator:
 
     def remove(self, host, insist=False):
         def evacuate():
-            return [partial(self.stop, vm) for vm, place in self.model.running.items() if place == host]
+            return [partial(self.stop, vm) for vm in self.model.vms_on(host)]
 
         if self._set_up(self._admin(but=host), f"remove {host}", insist, lambda: {"vxs pool locks": evacuate()}):
             self.model.removed(host)

@@ -65,6 +65,9 @@ class Model:
     def has_quorum(self, cluster=None):
         return 2 * len(self.serving(cluster)) > len((cluster or self.cluster).joined & ETCD_HOSTS)
 
+    def has_obsolete_quorum(self):
+        return any(map(self.has_quorum, set(self.cluster_of.values()) - {self.cluster}))
+
     def missing_voters(self):
         return self.cluster.joined & ETCD_HOSTS - self.serving()
 
@@ -92,6 +95,9 @@ class Model:
         self.joined(host)
 
     # Hosts and VMs
+
+    def vms_on(self, host):
+        return [vm for vm, place in self.running.items() if place == host]
 
     def images_on(self, host):
         return {vm: image for (vm, place), image in self.images.items() if place == host}
@@ -131,8 +137,7 @@ class Model:
     # The cases that no host can detect. README.md lists them.
 
     def sees_only_obsolete_cluster(self, host):
-        return host not in self.cluster.joined and not self.serving() and any(
-            map(self.has_quorum, self.cluster_of.values()))
+        return host not in self.cluster.joined and not self.serving() and self.has_obsolete_quorum()
 
     def has_lost_release(self, vm, host):
         image = self.images[vm, host]

@@ -1,4 +1,4 @@
-"""A simulated machine on which the test plays xl. The hotplug scripts and Xenstore are real."""
+"""A simulated machine on which the test plays xl and Xen's block script. block-pool and Xenstore are real."""
 
 import contextlib
 import itertools
@@ -92,6 +92,7 @@ class XenHost:
             self.detach(vm, verb, variables)
         else:
             self._write(guest.home, name=vm)
+            self._write(backend, **{"physical-device": "7:0"})
         return self._logged(" ".join([*variables, "xl", verb, vm]), result)
 
     def detach(self, vm, verb, variables=()):
