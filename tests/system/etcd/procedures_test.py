@@ -16,8 +16,8 @@ from procedures.xen_host import VMS, create_pool, report
 REGRESSIONS = {
     "rejoin": "start! web1 host-a; save web1; kill host-a; release! host-a; remove! host-a; "
               "start! web1 host-b; stop web1; rejoin! host-a; resume! web1 host-a",
-    "old-cluster": "start! web1 host-c; kill host-a host-c; restore host-b local; release! host-a; "
-                   "release! host-c; start! web1 host-b; boot host-a host-c; start! web2 host-c",
+    "old-cluster": "start! web1 host-c; kill host-b host-c; restore host-a local; release! host-b; "
+                   "release! host-c; start! web1 host-a; boot host-b host-c; start! web2 host-c",
     "used-image": "start! web1 host-a; save web1; back_up!; resume! web1 host-a; stop web1; kill host-a; "
                   "boot host-a; restore host-a backup; rejoin! host-b; rejoin! host-c",
 }
