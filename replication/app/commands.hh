@@ -13,6 +13,14 @@ struct Context {
   const Options& options;
   Etcd& etcd;
   const Signals& signals;
+
+  /// Like the functions in exit_status.hh, for a text or an Error that may suggest a command.
+  int report_error(int code, const auto& error) const {  // NOLINT(modernize-use-nodiscard)
+    return replication::report_error(code, with_config(options.config, error));
+  }
+  [[nodiscard]] int report_failure(const std::string& prefix, const Error& error) const {
+    return replication::report_failure(prefix, with_config(options.config, error));
+  }
 };
 
 int run(Context& context, const MirrorOptions& options);
@@ -23,9 +31,11 @@ int run(Context& context, const WatchOptions& options);
 int run(Context& context, const BootstrapOptions& options);
 int run(Context& context, const TransferOptions& options);
 int run(Context& context, const RecoverOptions& options);
+int run(Context& context, const CopiesOptions& options);
 int run(Context& context, const LocksOptions& options);
 int run(Context& context, const ReleaseOptions& options);
 int run(Context& context, const LockOptions& options);
+int run(Context& context, const RecordsOptions& options);
 
 /// Runs a `lock` command as if etcd were unavailable, so that an invalid certificate does not keep
 /// VMs from stopping or rebooting.

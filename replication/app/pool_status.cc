@@ -19,13 +19,26 @@ namespace {
 
 constexpr const char* kRowFormat = "{:<20} {:<20} {:<11} {:>12} {:>5} {:>12} {:>6} {}";
 
+/// Does not wait for the hosts that are known to be down.
+void refresh_copies(Context& context, PoolSnapshot& snapshot) {
+  if (!snapshot.contents) return;
+  std::set<std::string> silent;
+  for (const Member& member : snapshot.contents->members) silent.insert(member.name);
+  for (const PoolStore& store : snapshot.contents->stores) {
+    if (store.is_reachable()) silent.erase(store.name);
+  }
+  snapshot.copies = survey_copies(context.etcd, context.options, silent);
+}
+
 /// Repeats the checks until they have enough evidence, which normally takes at most a few seconds.
 client::PoolStatus check_until_settled(Context& context, PoolSnapshot& snapshot) {
   snapshot.etcd = context.etcd.health();
   PoolChecker checker;
   for (const Time deadline = now() + std::chrono::seconds(20);;) {
     refresh_snapshot(context.etcd, context.options, snapshot);
-    client::PoolStatus status = checker.check(snapshot, now());
+    const Time read_at = now();
+    refresh_copies(context, snapshot);
+    client::PoolStatus status = checker.check(snapshot, read_at);
     if (checker.is_settled() || now() >= deadline) return status;
     std::this_thread::sleep_for(std::chrono::milliseconds(500));
   }
@@ -93,16 +106,21 @@ void print_status_json(const PoolSnapshot& snapshot, const client::PoolStatus& s
                                                 {"message", message},
                                                 {"advice", advice}}));
   }
+  fmt::print("{}", json_line("pool_summary", {{"message", status.summary()}}));
 }
 
 }  // namespace
 
 int run(Context& context, const StatusOptions& options) {
   PoolSnapshot snapshot;
-  const client::PoolStatus status = check_until_settled(context, snapshot);
+  client::PoolStatus status = check_until_settled(context, snapshot);
+  for (client::PoolProblem& problem : status.problems) {
+    problem.message = with_config(context.options.config, problem.message);
+    problem.advice = with_config(context.options.config, problem.advice);
+  }
   (options.json ? print_status_json : print_status)(snapshot, status);
   std::fflush(stdout);
-  if (!snapshot.contents) return report_error(kExitUnavailable, snapshot.contents.error());
+  if (!snapshot.contents) return context.report_error(kExitUnavailable, snapshot.contents.error());
   const auto is_info = [](const auto& problem) {
     return problem.kind.severity == client::Severity::kInfo;
   };

@@ -6,6 +6,7 @@
 #include <cerrno>
 
 #include "protocol/escape.hh"
+#include "replication/pool/machines.hh"
 #include "replication/pool/members.hh"
 
 namespace vxs::replication {
@@ -129,11 +130,12 @@ Result<std::int64_t> commit_or_fail(Etcd& etcd, const Transaction& transaction) 
 }
 
 Result<std::vector<std::string>> read_etcd_urls(Etcd& etcd) {
-  const std::vector<Member> members = VXS_TRY(read_members(etcd));
+  const std::vector<PoolMachine> machines = VXS_TRY(read_machines(etcd));
   std::vector<std::string> urls;
-  for (const Member& member : members) {
-    if (member.runs_etcd)
-      urls.push_back("https://" + member.address.substr(0, member.address.rfind(':')));
+  for (const PoolMachine& machine : machines) {
+    const auto address = parse_address(machine.address);
+    if (machine.runs_etcd && address)
+      urls.push_back("https://" + address->substr(0, address->rfind(':')));
   }
   return urls;
 }
@@ -144,6 +146,15 @@ Result<void> check_one_cluster(Etcd& etcd) {
   if (survey.conflict) return tl::unexpected(*survey.conflict);
   if (!urls) return tl::unexpected(urls.error());
   return {};
+}
+
+Error with_outage_advice(Error error) {
+  if (error.kind == Error::Kind::kIo && error.hint.empty()) {
+    error.hint =
+        "check 'journalctl -u vxenstored-etcd' on etcd's members. If the pool was restored or this "
+        "host was removed, repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' for it";
+  }
+  return error;
 }
 
 Result<PoolLocks> read_pool_locks(Etcd& etcd) {

@@ -24,7 +24,6 @@ struct Member {
   /// address. Such a host is still a member, because it may be running VMs.
   std::string address;
   std::int64_t revision = 0;  ///< etcd revision that last modified its key
-  bool runs_etcd = false;     ///< `vxs pool` has set up an etcd member on it
 
   friend bool operator==(const Member&, const Member&) = default;
 };
@@ -38,9 +37,8 @@ struct Member {
 /// port defaults to 2390.
 [[nodiscard]] Result<std::string> parse_address(std::string_view text);
 
-/// These return the name and the value of a member's key.
+/// Returns the name of a member's key.
 [[nodiscard]] std::string member_key_name(std::string_view name);
-[[nodiscard]] std::string format_member(const Member& member);
 
 /// Returns the request that reads all members.
 [[nodiscard]] ReadRequest members_request();

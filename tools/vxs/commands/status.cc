@@ -356,14 +356,16 @@ Result<void> write_history_summary(Context& context, const reader::Repository& r
     context.out.write(text + '\n');
   };
   const char* const kind = is_live ? "being recorded" : "a copy";
-  row("history",
-      fmt::format("{} in {}", source.is_ingested() ? "ingested" : kind, context.common.repository));
+  const auto& copy = context.source.copy();
+  row("history", fmt::format("{} in {}", source.is_ingested() ? "ingested" : kind,
+                             copy ? copy->directory : context.common.repository));
   row("first change", describe(oldest.seq, oldest.time_us) +
                           (oldest.is_boundary ? "; older history is missing" : ""));
   row("last change", describe(history.seq, history.time_us));
   row("size", format_size(history.size_bytes));
-  row("", fmt::format("Run '{} status' for the status of this host.",
-                      command_prefix(context.common, Subject::kHost)));
+  row("", copy ? with_source(context.common, "Run 'vxs pool status' for the health of the hosts.")
+               : fmt::format("Run '{} status' for the status of this host.",
+                             command_prefix(context.common, Subject::kHost)));
   return {};
 }
 
@@ -371,6 +373,7 @@ Result<void> write_history_summary(Context& context, const reader::Repository& r
 Json empty_status_json(const CommonOptions& common) {
   Json json{{"vxs_version", std::string(vxs::version())},
             {"command_prefix", command_prefix(common, Subject::kHistory)},
+            {"copied_hosts", Json::array()},
             {"problems", Json::array()}};
   for (const char* field :
        {"daemon", "daemon_error", "journal", "history", "history_error", "replication", "ha_store"})
@@ -378,7 +381,12 @@ Json empty_status_json(const CommonOptions& common) {
   return json;
 }
 
-/// Describes only the history that --repository selects. This host's problems do not apply to it.
+std::vector<std::string> copied_hosts(const HealthSnapshot& health) {
+  if (!health.location.is_in_pool || health.is_state_dir_hung) return {};
+  return client::CopyPaths{health.location.socket, health.location.copies_dir}.hosts();
+}
+
+/// Describes only the history that -R or --host selects. This host's problems do not apply to it.
 Result<void> print_repository_status(Context& context, const StatusOptions& options) {
   bool is_live = false;
   const auto repository = VXS_TRY(open_history(context, &is_live));
@@ -389,6 +397,7 @@ Result<void> print_repository_status(Context& context, const StatusOptions& opti
   if (!context.json() && !options.all)
     return write_history_summary(context, repository, history, is_live);
   Json json = empty_status_json(context.common);
+  if (context.source.copy()) json["copied_hosts"] = copied_hosts(health);
   json["daemon_error"] = "not queried, because a repository is selected";
   json["journal"] = journal_files_json(health);
   json["history"] = history_files_json(history, health.history_reach);
@@ -414,7 +423,7 @@ Json problems_json(const std::vector<Problem>& problems) {
 }
 
 int run(Context& context, const StatusOptions& options) {
-  if (options.history || !context.common.repository.empty()) {
+  if (options.history || context.common.names_copy()) {
     const auto printed =
         options.history ? print_history_status(context) : print_repository_status(context, options);
     return printed ? kExitOk : report(context, printed.error());
@@ -428,6 +437,7 @@ int run(Context& context, const StatusOptions& options) {
   const auto& replicator = health->replicator;
   const bool is_complete = health->permission_errors.empty() && (!daemon || sees_zombies(*daemon));
   Json json = empty_status_json(context.common);
+  json["copied_hosts"] = copied_hosts(*health);
   json["problems"] = problems_json(problems);
   json["daemon"] = daemon ? status_json(*daemon) : Json();
   json["daemon_error"] = daemon ? Json() : Json(daemon.error().text());
