@@ -304,7 +304,8 @@ def remove(options):
         down = [url for url in remaining if not etcd.is_healthy(url)]
         if 2 * len(down) >= len(remaining):
             raise Error(f"etcd would lose its quorum: no reply from {', '.join(down)}",
-                        "first repair or remove the machines that are down")
+                        "first repair the machines that are down, or remove them with "
+                        "'vxs pool remove NAME'")
 
     plan = Plan(f"{machine.name} is no longer in the pool.{_redundancy_warning(len(remaining))}")
     plan.add(f"delete the etcd user and role of {machine.name}", membership.revoke, etcd, machine)
