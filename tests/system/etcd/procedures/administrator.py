@@ -291,11 +291,14 @@ class Administrator:
                 return [partial(self.rejoin, name, True) for name in sorted(outside) if model.serving()]
             case ["vxs", "pool", "status"]:
                 return [partial(self.status, here)]
-            case ["vxs", "status"] | ["vxs", "pool", "locks" | "vms" | "copies", *_]:
+            case ["vxs", "status"] | ["vxs", "pool", "locks" | "vms" | "copies"]:
                 return [partial(self._inspect, advice, here)]
             case ["systemctl", "disable", "--now", "vxenstored-etcd"]:
                 hosts = model.on & model.etcd_enabled - (set() if "every machine" in message else model.serving())
                 return [partial(self._systemctl, advice, sorted(hosts))] if hosts else []
+            case ["systemctl", "enable", "--now", unit]:
+                return [partial(self._systemctl, advice, [name]) for name in sorted(named & model.on)
+                        if "inactive" in self.hosts[name].check(f"systemctl is-active {unit}")]
             case ["systemctl", *_]:
                 return [partial(self._systemctl, advice, [name]) for name in sorted(named & model.on)]
             case ["journalctl", "-u", "vxenstored-etcd"] | ["vxs", "pool", "restore", *_]:
@@ -305,6 +308,8 @@ class Administrator:
             case ["xl", "restore"]:
                 return [partial(self._resume_and_stop, vm, name) for name in sorted(named & model.on)
                         for vm, image in model.images_on(name).items() if vm in message and not image.is_stale]
+            case ["vxs", "pool", "copies", "--holders", *_]:
+                return []  # This pool keeps its default holders. pool_copies_test.py changes them.
             case ["journalctl" | "power" | "--already-fenced", *_] | ["xl", "list"] | ["etcdctl", "put", *_]:
                 return []  # These only inspect, accompany other advice, or apply to an external etcd.
         raise BadAdvice(f"the test cannot interpret '{advice}' in: {message}")
