@@ -296,9 +296,6 @@ class Administrator:
             case ["systemctl", "disable", "--now", "vxenstored-etcd"]:
                 hosts = model.on & model.etcd_enabled - (set() if "every machine" in message else model.serving())
                 return [partial(self._systemctl, advice, sorted(hosts))] if hosts else []
-            case ["systemctl", "enable", "--now", unit]:
-                return [partial(self._systemctl, advice, [name]) for name in sorted(named & model.on)
-                        if "inactive" in self.hosts[name].check(f"systemctl is-active {unit}")]
             case ["systemctl", *_]:
                 return [partial(self._systemctl, advice, [name]) for name in sorted(named & model.on)]
             case ["journalctl", "-u", "vxenstored-etcd"] | ["vxs", "pool", "restore", *_]:

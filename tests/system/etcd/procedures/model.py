@@ -87,6 +87,8 @@ class Model:
     def removed(self, host):
         self.cluster.members.discard(host)
         self.cluster.joined.discard(host)
+        if len(self.cluster.joined & ETCD_HOSTS) == 1:
+            self.cluster.joined &= ETCD_HOSTS  # The other hosts take this for a forced new cluster.
         self.replicate()
 
     def restored(self, host, snapshot):
