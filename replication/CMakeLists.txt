@@ -117,7 +117,6 @@ vxs_executable(vxenstored-replicate
     app/os.cc
     app/records_command.cc
     app/serve_command.cc
-    app/setup_command.cc
     app/status_file.cc
     app/stores.cc
     app/usage.cc
@@ -126,7 +125,7 @@ vxs_executable(vxenstored-replicate
 add_dependencies(vxenstored-replicate vxenstored-copy)
 set_target_properties(vxenstored-replicate PROPERTIES VXS_USES_GRPC ON)
 
-# In a build tree, vxenstored-replicate finds the set-up program in its own directory.
+# In a build tree, vxs finds the set-up program here.
 file(REAL_PATH ${CMAKE_CURRENT_BINARY_DIR} binary_dir)
 file(RELATIVE_PATH pool_setup ${binary_dir} ${CMAKE_CURRENT_SOURCE_DIR}/setup/pool-setup)
 file(CREATE_LINK ${pool_setup} ${binary_dir}/pool-setup SYMBOLIC)

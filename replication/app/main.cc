@@ -5,7 +5,6 @@
 #include <variant>
 
 #include "replication/app/commands.hh"
-#include "replication/app/setup_command.hh"
 
 namespace vxs::replication {
 namespace {
@@ -16,9 +15,6 @@ bool is_one_of(const Options& options) {
 }
 
 int run_command_line(int argc, char** argv) {
-  if (auto arguments = setup_arguments({argv + 1, argv + argc}); !arguments.empty()) {
-    return execute_setup(std::move(arguments));
-  }
   const auto options = parse_command_line(argc, argv);
   if (!options) {
     std::fputs(options.error().message.c_str(), options.error().exit_code == 0 ? stdout : stderr);

@@ -11,7 +11,6 @@
 #include "daemon/config/file.hh"
 #include "daemon/config/options.hh"
 #include "daemon/config/salvage.hh"
-#include "replication/app/setup_command.hh"
 #include "replication/pool/members.hh"
 #include "replication/vms/vm_entry.hh"
 #include "store/base/cli11/cli11.hh"
@@ -317,12 +316,6 @@ void add_pool(CLI::App& app, ParsedArgs& parsed) {
   add_release(pool, parsed.release);
   add_leadership_commands(pool, parsed);
   add_bootstrap(pool, parsed);
-  // These are only listed here. main() passes them on before it parses the command line.
-  for (const SetupCommand& command : kSetupCommands) {
-    cli11::add_subcommand(pool, command.name, command.description)
-        ->allow_extras()
-        ->fallthrough(false);
-  }
 }
 
 std::string check_device(const std::string& device) {
@@ -503,7 +496,7 @@ Result<Command> select_pool_command(const CLI::App& pool, ParsedArgs& parsed) {
   if (name == "transfer") return parsed.transfer;
   if (name == "recover") return parsed.recover;
   if (name == "bootstrap") return parsed.bootstrap;
-  return invalid(fmt::format("unexpected option before '{0}': see 'vxs pool {0} --help'", name));
+  return invalid(fmt::format("unknown command '{}'", name));
 }
 
 Result<Command> select_command(const CLI::App& app, ParsedArgs& parsed) {

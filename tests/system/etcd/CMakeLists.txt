@@ -10,7 +10,7 @@ vxs_add_test(pool_guide
 
 vxs_add_test(pool_replace_ca
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_guide_test.py NewCa
-  RUNS vxenstored vxenstored-replicate vxs)
+  RUNS simulated_host vxenstored-replicate)
 
 # The hotplug script block-pool, and the wait for disk locks at boot.
 vxs_add_test(hotplug

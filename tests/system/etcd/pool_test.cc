@@ -209,8 +209,11 @@ TEST(ReplicateOptions, EveryCommandHasHelpThatMatchesTheManPages) {
   check_help({"vxenstored-replicate"}, manual);
   EXPECT_THAT(run_program({"vxenstored-replicate"}).out, HasSubstr("\nCommands:\n"));
   const auto commands = listed_commands(run_program({"vxenstored-replicate", "help", "pool"}).out);
-  EXPECT_THAT(commands, testing::IsSupersetOf({"status", "release", "create"}));
-  EXPECT_EQ(listed_commands(run_program({"vxs", "pool", "--help"}).out), commands);
+  EXPECT_THAT(commands, testing::IsSupersetOf({"status", "release"}));
+  const auto with_setup = listed_commands(run_program({"vxs", "pool", "--help"}).out);
+  EXPECT_THAT(with_setup, testing::IsSupersetOf(commands));
+  EXPECT_THAT(with_setup, testing::Contains("create"));
+  for (const std::string& name : with_setup) check_help({"vxs", "pool", name}, manual);
 }
 
 TEST(ReplicateOptions, AcceptsEveryKeyOfTheExampleFile) {
@@ -240,8 +243,8 @@ TEST(ReplicateOptions, ReportsUsageErrors) {
   };
   EXPECT_THAT(usage_error({"pool"}), HasSubstr("no etcd endpoint is configured"));
   EXPECT_THAT(usage_error({"pool", "release", "a", "--disk", ""}), HasSubstr("invalid disk ''"));
-  EXPECT_THAT(usage_error({"--name", "a", "pool", "create", "127.0.0.1"}),
-              HasSubstr("unexpected option before 'create'"));
+  EXPECT_THAT(run_program({"vxs", "--config", "/dev/null", "pool", "renew", "--dry-run"}).err,
+              HasSubstr("unrecognized arguments: --config"));
   EXPECT_THAT(usage_error({"--etcd", "http://127.0.0.1", "pool", "bootstrap", "a/b/c"}),
               HasSubstr("invalid name 'a/b/c'"));
   EXPECT_THAT(usage_error({"--etcd", "http://10.0.0.1", "pool"}), HasSubstr("use https"));
