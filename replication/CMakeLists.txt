@@ -2,7 +2,6 @@ vxs_library(vxs_replication
   SOURCES
     copies/copies.cc
     etcd/discovery.cc
-    pool/machines.cc
     pool/members.cc
     journal/journal_chunks.cc
     journal/upload_planner.cc

@@ -10,7 +10,6 @@
 #include "replication/app/commands.hh"
 #include "replication/leader/ha_keys.hh"
 #include "replication/locks/lock_store.hh"
-#include "replication/pool/machines.hh"
 #include "replication/pool/members.hh"
 #include "replication/vms/vm_entry.hh"
 #include "store/base/text.hh"

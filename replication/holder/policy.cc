@@ -6,7 +6,7 @@
 #include <algorithm>
 
 #include "replication/locks/fields.hh"
-#include "replication/pool/machines.hh"
+#include "replication/pool/members.hh"
 
 namespace vxs::replication {
 namespace {

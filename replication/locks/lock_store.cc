@@ -6,7 +6,6 @@
 #include <cerrno>
 
 #include "protocol/escape.hh"
-#include "replication/pool/machines.hh"
 #include "replication/pool/members.hh"
 
 namespace vxs::replication {

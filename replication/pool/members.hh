@@ -1,6 +1,8 @@
-// The pool's membership, which is one key in etcd for each host:
+// The pool's membership, which is one key in etcd for each host, and for each witness, which runs
+// etcd but no VMs:
 //
-//     /vxs/pool/member/host-a    address=10.0.0.1
+//     /vxs/pool/member/host-a     address=10.0.0.1 etcd=yes
+//     /vxs/pool/witness/witness   address=10.0.0.9 etcd=yes
 //
 // Only an administrator writes these keys, usually through `vxs pool create`, `add` and `remove`.
 #pragma once
@@ -52,5 +54,23 @@ struct Member {
 [[nodiscard]] const Member* find_member(const std::vector<Member>& members, std::string_view name);
 /// Returns the error message, with advice, for a host that needs to be a member and is not.
 [[nodiscard]] std::string not_a_member(std::string_view name);
+
+/// A member or a witness, as the administrator has registered it.
+struct PoolMachine {
+  std::string name;        ///< satisfies is_valid_name()
+  std::string address{};   ///< as registered, for parse_address(); empty if it is invalid
+  bool runs_etcd = false;  ///< false for a host that was registered by hand
+  bool is_witness = false;
+  std::int64_t revision = 0;  ///< etcd revision that last modified its key
+
+  [[nodiscard]] std::string key() const;
+  [[nodiscard]] std::string value() const;
+};
+
+/// Returns the machines among the keys of `page`. Ignores unknown fields, which a later version may
+/// add, and keys whose name no machine can have.
+[[nodiscard]] std::vector<PoolMachine> parse_machines(const Page& page);
+/// Reads the members and then the witnesses, each sorted by name. Fails only if etcd does.
+[[nodiscard]] Result<std::vector<PoolMachine>> read_machines(Etcd& etcd);
 
 }  // namespace vxs::replication
