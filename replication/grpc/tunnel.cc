@@ -254,10 +254,11 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
       acceptor_->HandleNewConnection(&parameters);
     });
     if (!listener) {
-      return with_hint(io_error(listener.error().message, listener.error().code),
-                       fmt::format("stop the program that uses the port, or select another one "
-                                   "with 'etcdctl put {} address=HOST:PORT'",
-                                   member_key_name(options_.host)));
+      return with_hint(
+          io_error(listener.error().message, listener.error().code),
+          fmt::format("stop the program that uses the port, or select another one "
+                      "with 'etcdctl put {} address=HOST:PORT', keeping the key's other fields",
+                      member_key_name(options_.host)));
     }
     listener_ = *std::move(listener);
     listen_address_ = std::move(address);

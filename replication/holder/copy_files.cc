@@ -76,7 +76,7 @@ CopyEntry describe_copy(const client::CopyPaths& paths, const std::string& host,
   return {.offer = {.state = copy_state(repository, paths.in_memory()).value_or(SourceState())},
           .seq = record.seq,
           .bytes = record.bytes,
-          .has_earlier = !store::earlier_copies(repository).empty(),
+          .earlier = store::earlier_copies(repository).size(),
           .is_complete = record.is_complete};
 }
 

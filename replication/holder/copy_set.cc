@@ -58,7 +58,9 @@ void CopySet::follow(const std::string& host, Copy& copy, const std::stop_token&
     lock.lock();
     copy.updated_at = Clock::now();
     if (result) copy.succeeded_at = copy.updated_at;
-    const bool is_failing = copy.updated_at > copy.succeeded_at + kStaleAfterFailing;
+    const bool is_failing = copy.updated_at > copy.succeeded_at + kStaleAfterFailing &&
+                            entry.offer.sharing == Sharing::kShared &&
+                            result.error().kind != Error::Kind::kNotFound;
     if (!std::exchange(has_logged_failure, is_failing) && is_failing)
       spdlog::warn("cannot update the copy of {}: {}", host, result.error().text());
     const bool is_in_use = used_at && start < *used_at + HostFollower::kUnusedInMemory;

@@ -129,7 +129,8 @@ Result<void> HostFollower::follow_host(const CopyPlan& plan, bool is_in_use) {
                   .and_then(parse_offer));
   sharing_ = offer.sharing;
   const bool is_holder = plan.policy->is_holder(context_.name);
-  if ((sharing_ == Sharing::kOptedOut || sharing_ == Sharing::kInMemory) && has_directory(false)) {
+  if ((sharing_ == Sharing::kOptedOut || sharing_ == Sharing::kInMemory) &&
+      (has_directory(false) || (is_holder && generation_ == 0))) {
     // The new generation reaches the holders that are away, even if the host dies first.
     VXS_TRY(is_holder ? delete_older_than(generation_ + 1) : delete_copy(repository()));
   }
@@ -144,15 +145,21 @@ Result<void> HostFollower::follow_host(const CopyPlan& plan, bool is_in_use) {
   if (offer.state.stamp.empty())
     return not_found(host_ + " has no history", "run 'vxs status' on that host");
   if (is_in_memory_ && !is_in_use) return {};
-  // Only the holders have the histories from before a reinstallation.
-  if (!has_directory(is_in_memory_) || is_seeding_) {
-    const auto copies = copies_elsewhere(plan.survey, host_, context_.name);
-    is_seeding_ =
-        std::ranges::any_of(copies, [](const auto& copy) { return copy.second.has_earlier; }) &&
-        follow_holders(plan, plan.survey) && has_more_;
-    if (is_seeding_) return {};
+  VXS_TRY(fetch(plan, member, offer.state));
+  fetch_earlier(plan);
+  return {};
+}
+
+/// Only the holders have the histories from before a reinstallation.
+void HostFollower::fetch_earlier(const CopyPlan& plan) {
+  for (auto& [holder, copy] : copies_elsewhere(plan.survey, host_, context_.name)) {
+    if (has_more_ || copy.earlier == 0 || copy.generation != generation_ ||
+        earlier_seen_[holder.name] == copy.earlier)
+      continue;
+    copy.advance(Clock::now() - plan.survey.started_at);
+    if (fetch(plan, holder, copy.offer.state) && !has_more_)
+      earlier_seen_[holder.name] = copy.earlier;
   }
-  return fetch(plan, member, offer.state);
 }
 
 Result<void> HostFollower::follow_holders(const CopyPlan& plan, const CopySurvey& survey) {
@@ -183,6 +190,7 @@ Result<void> HostFollower::fetch(const CopyPlan& plan, const Member& peer,
       last != failures_.end() && Clock::now() < last->second.retry_at) {
     return tl::unexpected(last->second.error);
   }
+  if (!has_directory(is_in_memory_)) earlier_seen_.clear();
   VXS_TRY(create_copy(copy.repository));
   if (VXS_TRY(read_generation(copy.repository)) != generation_)
     VXS_TRY(write_generation(copy.repository, generation_));

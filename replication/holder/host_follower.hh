@@ -61,6 +61,7 @@ class HostFollower {
   [[nodiscard]] Result<void> follow_holders(const CopyPlan& plan, const CopySurvey& survey);
   [[nodiscard]] Result<void> fetch(const CopyPlan& plan, const Member& peer,
                                    const SourceState& state);
+  void fetch_earlier(const CopyPlan& plan);
   [[nodiscard]] Result<void> run(Result<CopyWorker> worker) const;
 
   FollowerContext& context_;
@@ -70,7 +71,7 @@ class HostFollower {
   Sharing sharing_ = Sharing::kShared;
   CopyGeneration generation_ = 0;
   bool is_in_memory_ = false, has_more_ = false, was_following_ = false;
-  bool is_seeding_ = false;  ///< a new copy is being filled from the holders
+  std::map<std::string, std::size_t> earlier_seen_;  ///< CopyEntry::earlier of each holder
   Clock::time_point next_maintenance_{};
   struct Failure {
     Error error;

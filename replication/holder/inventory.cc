@@ -49,7 +49,7 @@ std::string format_inventory(const Inventory& inventory) {
   for (const auto& [host, copy] : inventory) {
     text += fmt::format(
         "host={} {} generation={} seq={} bytes={} earlier={:d} complete={:d} stale={:d} error={}\n",
-        host, format_offer(copy.offer), copy.generation, copy.seq, copy.bytes, copy.has_earlier,
+        host, format_offer(copy.offer), copy.generation, copy.seq, copy.bytes, copy.earlier,
         copy.is_complete, copy.is_stale, copy.error.substr(0, kMaxCopyErrorBytes));
   }
   return text;
@@ -66,7 +66,7 @@ Result<Inventory> parse_inventory(std::string_view text) {
                        .generation = fields.number<CopyGeneration>("generation"),
                        .seq = fields.number<std::uint64_t>("seq"),
                        .bytes = fields.number<std::uint64_t>("bytes"),
-                       .has_earlier = fields.number<int>("earlier") != 0,
+                       .earlier = fields.number<std::size_t>("earlier"),
                        .is_complete = fields.number<int>("complete") != 0,
                        .is_stale = fields.number<int>("stale") != 0,
                        .error = fields.text()};

@@ -42,7 +42,7 @@ struct CopyEntry {
   Offer offer{};  ///< the host's last known `sharing`, and the state of the copy
   CopyGeneration generation = 0;
   std::uint64_t seq = 0, bytes = 0;
-  bool has_earlier = false;  ///< see store::earlier_copies()
+  std::size_t earlier = 0;  ///< the number of store::earlier_copies()
   bool is_complete = false;
   bool is_stale = false;  ///< it has not followed its host for a while
   std::string error{};    ///< why the last update failed, in printable ASCII

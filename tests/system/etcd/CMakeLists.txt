@@ -18,7 +18,7 @@ vxs_add_test(hotplug
   RUNS vxenstored-replicate)
 
 # The copies of the hosts' histories.
-foreach(case dead_host absent_holder reinstallation size_limit membership memory faults)
+foreach(case dead_host absent_holder reinstallation size_limit membership hung_transfer memory faults)
   vxs_add_test(pool_copies_${case}
     COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_copies_test.py Copies.test_${case}
     RUNS simulated_host vxenstored-copy vxenstored-replicate)

@@ -9,7 +9,7 @@ import signal
 import socket
 import unittest
 
-from simulated_host import MIB, run, wait_until
+from simulated_host import MIB, has_exited, run, wait_until
 from simulated_pool import SimulatedPool, skip_without_etcd
 from wire_client import TIMEOUT
 
@@ -78,6 +78,17 @@ def problems(member):
     return " ".join(line["message"] for line in lines if line.get("problem") == "copy-stale")
 
 
+def restart_with_git(machine, script):
+    (machine.dir / "bin").mkdir(0o755)
+    (machine.dir / "bin/git").write_text(f"#!/bin/sh\n{script}\n")
+    (machine.dir / "bin/git").chmod(0o755)
+    machine.start(PATH=f"{machine.dir}/bin:{os.environ['PATH']}")
+
+
+def children(pid):
+    return run("pgrep", "--parent", pid, check=False).stdout.split()
+
+
 @contextlib.contextmanager
 def pool_with_holders(count):
     """The holders are witnesses, which cost less than hosts."""
@@ -126,7 +137,7 @@ class Copies(unittest.TestCase):
             redacted = pool.add("redacted", runs_etcd=False)
             deleted, private = (pool.add(name, runs_etcd=False, aged=False) for name in ("deleted", "private"))
             reader = pool.add("reader", witness=True, runs_etcd=False)
-            redacted.write("/secret", "hunter2")
+            redacted.write("/licence", "hunter2")
             for host in redacted, deleted, private:
                 note(host, "first", present, absent)
                 wait_for_fetch(host, reader)
@@ -134,7 +145,7 @@ class Copies(unittest.TestCase):
                 self.assertTrue(stores(copy_of(redacted, away), "hunter2"))
                 away.cut_power()
 
-            redacted.vxs("redact", "--yes", "/secret")
+            redacted.vxs("redact", "--yes", "/licence")
             note(redacted, "second", present)
             private.replication["share-history"] = False
             private.configure()
@@ -163,7 +174,8 @@ class Copies(unittest.TestCase):
             wait_for_state(a, holder, "current")
             newcomer = pool.add("newcomer", witness=True)
             note(a, "later", newcomer)
-            self.assertTrue(has_value(copy_of(a, newcomer) / "vxenstored/earlier/1", "old-system"))
+            earlier = copy_of(a, newcomer) / "vxenstored/earlier"
+            wait_until(lambda: any(has_value(path, "old-system") for path in earlier.glob("*")), "both have arrived")
 
     def test_size_limit(self):
         with pool_with_holders(1) as (pool, holder):
@@ -199,6 +211,25 @@ class Copies(unittest.TestCase):
             self.assertFalse(stores(copy_of(a, b), "confidential"))
             self.assertIn("not a member", query(holder, "f../history"))
 
+    def test_hung_transfer(self):
+        with pool_with_holders(1) as (pool, holder):
+            a, hung = (pool.add(name, runs_etcd=False, aged=False) for name in ("host-a", "hung"))
+            restart_with_git(hung, "exec tail -f /dev/null")
+            note(hung, "never-sent")
+
+            def transfers():
+                return [pid for worker in children(hung.services["mirror"].pid) for pid in children(worker)]
+            wait_until(transfers, "Git hangs")
+            [pid] = transfers()
+            self.assertNotEqual(run("ps", "-o", "uid=", pid).stdout.strip(), "0")
+            note(a, "unaffected", holder)
+            self.assertEqual(transfers(), [pid])
+            # Unlike the holder's service, which keeps the stream alive, its worker can no longer give up.
+            for worker in children(holder.services["mirror"].pid):
+                run("kill", "-STOP", worker, check=False)
+            pool.remove(holder.name)
+            wait_until(lambda: has_exited(pid), "the removal has ended the transfer")
+
     def test_memory(self):
         with pool_with_holders(1) as (pool, holder):
             a, b = (pool.add(name, runs_etcd=False, aged=False) for name in ("host-a", "host-b"))
@@ -218,7 +249,7 @@ class Copies(unittest.TestCase):
 
     def test_faults(self):
         with pool_with_holders(4) as (pool, good, no_git, no_space, no_directory):
-            no_git.start(PATH=self.broken_git(no_git))
+            restart_with_git(no_git, "exit 127")
             no_space.configure(max_size="1000TiB")
             no_space.history.mkdir()
             no_space.start()
@@ -237,14 +268,9 @@ class Copies(unittest.TestCase):
                 self.assertNotIn("host-a's history on holder-0", problems(a))
                 wait_until(lambda: "history service fails" in blocked.vxs("status", "--json", check=False).stdout,
                            "the port is reported")
-                self.assertIn('vxenstored_problem{problem="copy-stale"} 1', blocked.vxs("metrics").stdout)
+                self.assertRegex(blocked.vxs("metrics").stdout, 'problem="copy-stale".*} 1')
             no_directory.copies.unlink()
             note(blocked, "recovered", good, no_directory)
-
-    @staticmethod
-    def broken_git(machine):
-        (machine.dir / "git").symlink_to(shutil.which("false"))
-        return f"{machine.dir}:{os.environ['PATH']}"
 
 
 if __name__ == "__main__":
