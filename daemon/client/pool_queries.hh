@@ -1,13 +1,19 @@
-// The subcommands of `vxs pool` that change nothing. vxs and the replicator run these despite an
-// invalid configuration file.
+// Classifies the subcommands of `vxs pool`, for vxs and the replicator.
 #pragma once
 
 #include <string_view>
 
 namespace vxs::client {
 
+/// A query changes nothing, and runs despite an invalid configuration file.
 [[nodiscard]] constexpr bool is_pool_query(std::string_view name) noexcept {
   return name == "status" || name == "vms" || name == "watch" || name == "locks";
+}
+
+/// The commands of vxs-pool-setup(8).
+[[nodiscard]] constexpr bool is_pool_setup(std::string_view name) noexcept {
+  return name == "create" || name == "add" || name == "join" || name == "remove" ||
+         name == "renew" || name == "replace-ca" || name == "backup" || name == "restore";
 }
 
 }  // namespace vxs::client

@@ -2,11 +2,10 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <cstdio>
 
+#include "daemon/client/pool_queries.hh"
 #include "daemon/config/config.hh"
-#include "replication/app/setup_command.hh"
 #include "store/base/error_text.hh"
 #include "store/base/shell_text.hh"
 
@@ -29,11 +28,9 @@ std::string with_config(const std::string& config, std::string advice) {
   for (const std::string_view program : {"'vxs ", "'vxenstored-replicate "}) {
     for (std::size_t at = 0; (at = find_command(advice, program, at)) != std::string::npos;) {
       at += program.size();
-      const auto is_suggested = [&](const SetupCommand& command) {
-        return std::string_view(advice).substr(at).starts_with(
-            fmt::format("pool {}", command.name));
-      };
-      if (std::ranges::none_of(kSetupCommands, is_suggested))
+      std::string_view words = std::string_view(advice).substr(at);
+      if (!consume_prefix(words, "pool ") ||
+          !client::is_pool_setup(words.substr(0, words.find_first_of(" '"))))
         advice.insert(at, fmt::format("--config {} ", shell_word(config)));
     }
   }

@@ -274,8 +274,8 @@ Result<ClusterView> Endpoints::choose() const {
   }
   // An error from a server is more informative than a failure to connect.
   const Endpoint& best = *std::ranges::max_element(endpoints_, {}, [](const Endpoint& each) {
-    return std::pair(each.error.message.find("etcdserver:") != std::string::npos,
-                     each.is_connected());
+    const bool is_silent = each.error.code == ECONNREFUSED || each.error.code == ETIMEDOUT;
+    return std::pair(!each.error.message.empty() && !is_silent, each.is_connected());
   });
   if (!best.error.message.empty()) return tl::unexpected(best.error);
   return tl::unexpected(describe(best, {grpc::StatusCode::DEADLINE_EXCEEDED, "Deadline Exceeded"}));

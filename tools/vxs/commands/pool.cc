@@ -2,14 +2,11 @@
 // The commands of vxs-pool-setup(8) execute pool-setup instead.
 #include <unistd.h>
 
-#include <algorithm>
-#include <array>
 #include <cerrno>
 #include <cstdlib>
 #include <filesystem>
 #include <iostream>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "daemon/client/pool_queries.hh"
@@ -31,12 +28,6 @@ Needs pool_needs(const std::vector<std::string>& arguments) {
   return {.subject = Subject::kPool, .modifies = !is_query};
 }
 
-bool is_pool_setup(const std::vector<std::string>& arguments) {
-  constexpr std::array<std::string_view, 8> kNames{"create", "add",        "join",   "remove",
-                                                   "renew",  "replace-ca", "backup", "restore"};
-  return !arguments.empty() && std::ranges::count(kNames, arguments[0]) != 0;
-}
-
 std::string pool_setup_program() {
   std::error_code ignored;
   const auto prefix =
@@ -49,7 +40,7 @@ int run(Context& context, const PoolOptions& options) {
   std::vector<std::string> words = options.arguments;
   if (words.size() == 2 && words[0] == "help") words = {words[1], "--help"};
   std::vector<std::string> args = prepare_pool_command(context.common);
-  if (is_pool_setup(words)) {
+  if (!words.empty() && client::is_pool_setup(words[0])) {
     // pool-setup rejects --config and --json, rather than doing something unexpected.
     const auto selection = source_arguments(context.common, Subject::kPool);
     words.insert(words.end(), selection.begin(), selection.end());
