@@ -179,10 +179,12 @@ class RollingUpgrade(unittest.TestCase):
         a.refuses(lock(4), "in use by vm4 .*on host-d")
         for host, other in itertools.permutations(hosts, 2):
             host.wait_for(f"vxs --host {other.name} read /name", f"^{other.name}$")
-        b.wait_for("vxs --host host-a log /aged/day", rf'"{DAYS - 50}"')
+        original = a.check("vxs log /aged/day 2>/dev/null")
+        self.assertIn(f"/aged/day {DAYS - 50}", original)
+        b.wait_for("vxs --host host-a log /aged/day 2>/dev/null", re.escape(original))
         a.power_off()
         self.assertIn(f"aged{DAYS}", b.check("vxs --host host-a vms"))
-        self.assertNotIn(SECRET, b.run("vxs --host host-a log /vm/x").stdout)
+        self.assertRegex(b.check("vxs --host host-a log /vm/x"), rf"(?s)\A(?!.*{SECRET}).*vncpasswd")
         self.make_leader(b)
         self.assertEqual(c.check(f"{HA_SOCKET} xenstore-read /first"), "old\n")
 
