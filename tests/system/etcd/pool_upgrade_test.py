@@ -82,7 +82,9 @@ class RollingUpgrade(unittest.TestCase):
         host.check(f"""echo '{CONFIG}' >/etc/vxenstored/vxenstored.toml
             cp -a {state} /var/lib/vxenstored
             vxenstored --no-fork >/run/vxenstored.log 2>&1 &""")
-        host.wait_for(f"xenstore-write /vm/x/vncpasswd {SECRET} /name {host.name}; echo done", "^done")
+        host.wait_for(f"xenstore-write /name {host.name}; echo done", "^done")
+        host.wait_for("vxs read /name", f"^{host.name}$")  # An earlier write can be part of a gap.
+        host.check(f"xenstore-write /vm/x/vncpasswd {SECRET}")
         first = self.hosts[0]
         if host is first:
             host.check(f"vxs pool create {host.address}")
