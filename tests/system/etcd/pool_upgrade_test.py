@@ -82,7 +82,9 @@ class RollingUpgrade(unittest.TestCase):
         host.check(f"""echo '{CONFIG}' >/etc/vxenstored/vxenstored.toml
             cp -a {state} /var/lib/vxenstored
             vxenstored --no-fork >/run/vxenstored.log 2>&1 &""")
-        host.wait_for(f"xenstore-write /vm/x/vncpasswd {SECRET} /name {host.name}; echo done", "^done")
+        host.wait_for(f"xenstore-write /name {host.name}; echo done", "^done")
+        host.wait_for("vxs read /name", f"^{host.name}$")  # An earlier write can be part of a gap.
+        host.check(f"xenstore-write /vm/x/vncpasswd {SECRET}")
         first = self.hosts[0]
         if host is first:
             host.check(f"vxs pool create {host.address}")
@@ -179,10 +181,12 @@ class RollingUpgrade(unittest.TestCase):
         a.refuses(lock(4), "in use by vm4 .*on host-d")
         for host, other in itertools.permutations(hosts, 2):
             host.wait_for(f"vxs --host {other.name} read /name", f"^{other.name}$")
-        b.wait_for("vxs --host host-a log /aged/day", rf'"{DAYS - 50}"')
+        original = a.check("vxs log /aged/day 2>/dev/null")
+        self.assertIn(f"/aged/day {DAYS - 50}", original)
+        b.wait_for("vxs --host host-a log /aged/day 2>/dev/null", re.escape(original))
         a.power_off()
         self.assertIn(f"aged{DAYS}", b.check("vxs --host host-a vms"))
-        self.assertNotIn(SECRET, b.run("vxs --host host-a log /vm/x").stdout)
+        self.assertRegex(b.check("vxs --host host-a log /vm/x"), rf"(?s)\A(?!.*{SECRET}).*vncpasswd")
         self.make_leader(b)
         self.assertEqual(c.check(f"{HA_SOCKET} xenstore-read /first"), "old\n")
 
