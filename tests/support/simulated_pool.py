@@ -42,6 +42,7 @@ class PoolHost(SimulatedHost):
         self.copies, self.ha_state, self.ha_run = self.state / "copies", self.dir / "ha", self.dir / "ha-run"
         self.replication = {"name": name, "etcd": [pool.url], **pool.credentials(name)}
         self.ha_store = {"run-dir": self.ha_run, "state-dir": self.ha_state, "ttl": "3s"}
+        self.options = ["--config", self.dir / "config"]  # --host excludes --state-dir
         self.state.mkdir()
         self.configure()
 

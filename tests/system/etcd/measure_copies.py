@@ -34,7 +34,7 @@ def measure(title, roles, action):
     for (role, host), old in zip(roles.items(), before):
         own, workers, _ = (100 * (b - a) / (time.monotonic() - start) for a, b in zip(old, usage(host)))
         memory = re.search(r"VmRSS:\s+(\d+)", Path(f"/proc/{host.services['mirror'].pid}/status").read_text())
-        print(f"  {title}, {role}: {own:.1f}% of a core, workers {workers:.1f}%, {int(memory[1]) >> 10} MiB", flush=True)
+        print(f"  {title}, {role}: {own:.1f}% of a core, workers {workers:.1f}%, {int(memory[1]) >> 10} MiB")
     return result
 
 
