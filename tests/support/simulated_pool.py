@@ -151,7 +151,7 @@ class SimulatedPool(contextlib.ExitStack):
                  self.url, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster",
                  f"default={peer}", "--client-cert-auth", "--trusted-ca-file", files["ca"], "--cert-file",
                  files["cert"], "--key-file", files["key"], "--enable-grpc-gateway=false", "--unsafe-no-fsync",
-                 "--quota-backend-bytes", str(256 << 20)],
+                 "--quota-backend-bytes", str(256 << 20), "--auto-compaction-retention=5m"],
                 env=ENVIRONMENT | {"ETCD_UNSUPPORTED_ARCH": "arm64"}, stdout=log, stderr=log)
         wait_until(lambda: self.etcdctl("get", "/", check=False).returncode == 0, "etcd serves")
 
