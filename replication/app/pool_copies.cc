@@ -98,7 +98,7 @@ std::string_view copy_state_name(const CopyEntry& copy, bool is_member) {
 
 void print_copy(const std::string& host, const std::string& holder, const CopyEntry& copy,
                 bool is_member, bool json) {
-  const std::string_view state = copy_state_name(copy, is_member);
+  std::string state(copy_state_name(copy, is_member));
   const std::string error = is_member && copy.offer.sharing == Sharing::kShared ? copy.error : "";
   std::optional<std::int64_t> age;
   if (copy.offer.state.age_us >= 0) age = copy.offer.state.age_us / 1'000'000;
@@ -106,6 +106,7 @@ void print_copy(const std::string& host, const std::string& holder, const CopyEn
     return fmt::print(kCopyRowFormat, host, holder, state, age ? format_age(*age) : "-", copy.seq,
                       format_size(copy.bytes), error.empty() ? "" : "  " + error);
   }
+  std::ranges::replace(state, '-', '_');
   fmt::print("{}", json_line("pool_copy", {{"host", host},
                                            {"holder", holder},
                                            {"state", state},

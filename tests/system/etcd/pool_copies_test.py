@@ -149,7 +149,7 @@ class Copies(unittest.TestCase):
             note(redacted, "second", present)
             private.replication["share-history"] = False
             private.configure()
-            wait_for_state(private, present, "opted-out")
+            wait_for_state(private, present, "opted_out")
             for host in redacted, deleted, private:
                 host.cut_power()
             pool.remove("deleted")
@@ -239,7 +239,7 @@ class Copies(unittest.TestCase):
             a.boot()
             for host in a, b:
                 note(host, "volatile")
-            wait_for_state(a, holder, "in-memory")
+            wait_for_state(a, holder, "in_memory")
             self.assertFalse(memory_copy_of(a, holder).exists())
             for host, reader in (a, holder), (a, b), (b, a):
                 wait_for_fetch(host, reader)
