@@ -190,6 +190,24 @@ Result<void> Copy::set_epochs(std::vector<Epoch> epochs, const RecordedHead& hea
   return set_->replace(std::move(epochs), head_);
 }
 
+Result<void> Copy::set_missing(std::span<const MissingPeriod> periods) {
+  std::vector<MissingPeriod> remaining;
+  for (MissingPeriod period : periods) {
+    for (const Epoch& epoch : epochs_) {
+      if (period.cause != LossCause::kNotCopied || epoch.end.seq < period.first ||
+          epoch.start.seq >= period.last)
+        continue;
+      if (period.first <= epoch.start.seq)
+        remaining.push_back(
+            {period.cause, period.first, epoch.start.seq, period.start_us, epoch.start.time_us});
+      period.first = epoch.end.seq + 1;
+      period.start_us = epoch.end.time_us;
+    }
+    if (period.first <= period.last) remaining.push_back(period);
+  }
+  return write_missing_periods(files_, remaining);
+}
+
 Result<void> Copy::drop(const Removals& removals) {
   std::vector<Epoch> kept;
   std::vector<MissingPeriod> periods;
@@ -415,6 +433,7 @@ Result<void> Copy::save() {
   const auto saved_clock = VXS_TRY(AgeClock::read(files_));
   if (!saved_clock || clock_.has_news_since(*saved_clock) || clock_.has_moved_since(*saved_clock))
     VXS_TRY(clock_.write(files_));
+  VXS_TRY(set_missing(read_missing_periods(files_)));
   progress_.fingerprints = fingerprints();
   std::erase_if(progress_.rewound,
                 [this](const auto& entry) { return find_epoch(epochs_, entry.first) == nullptr; });

@@ -50,6 +50,8 @@ class Copy {
   [[nodiscard]] Result<void> add_pack(const std::string& stem, EpochNumber epoch);
   /// Replaces the list, and deletes all other epochs. Uses `head` if the list ends there.
   [[nodiscard]] Result<void> set_epochs(std::vector<Epoch> epochs, const RecordedHead& head = {});
+  /// Replaces the missing periods. Omits the parts of `not-copied` ones that the copy has.
+  [[nodiscard]] Result<void> set_missing(std::span<const MissingPeriod> periods);
   /// Also records the missing periods.
   [[nodiscard]] Result<void> drop(const Removals& removals);
   /// Drops the epoch if it is damaged.

@@ -34,6 +34,8 @@ class Fetcher {
     const Standing standing = VXS_TRY(reconcile(copy_, source_, policy));
     is_current_ = standing == Standing::kCurrent;
     if (is_current_) take_settings();
+    // The copy may now overtake a previous leader.
+    if (policy.converges && is_current_ && !has_head()) record_.stamps.clear();
     if (record_.maintained_us == 0) record_.maintained_us = copy_.clock().system_us();
     if (standing != Standing::kUseless && !manifest_.epochs.empty()) {
       record_.is_complete = false;

@@ -249,7 +249,7 @@ class Reconciler {
     });
     std::vector<MissingPeriod> periods;
     for (const MissingPeriod& period : all) add_missing_period(periods, period);
-    return write_missing_periods(copy_.files(), periods);
+    return copy_.set_missing(periods);
   }
 
   Copy& copy_;

@@ -11,6 +11,7 @@ import socket
 import subprocess
 import time
 import unittest
+from pathlib import Path
 
 from aged_store import copy_aged_store
 from long_run import quick_or_full
@@ -183,6 +184,15 @@ class Following(CopyTest):
         while not self.copy.follow(self.host, turn=1)["is_complete"]:
             self.copy.verify()
         self.assert_same(self.copy, self.host)
+
+    def test_history_of_a_release(self):
+        archive = Path(__file__).parents[1] / "daemon/update/releases/0.3.0.tar.gz"
+        run("tar", "-xf", archive, "-C", self.host.dir, "--no-same-owner", "--strip-components=1",
+            "saved/state/history.git")
+        self.converge(is_copy=0)
+        self.start()
+        self.converge()
+        self.assertEqual(self.copy.earlier(), [])
 
     def test_damage_at_the_source(self):
         self.start(2)
@@ -532,6 +542,10 @@ class Random(CopyTest):
             learnt[copy] = list(max(learnt[copy], learnt.get(source, redacted)))
             self.assertEqual([secret for secret in learnt[copy][-2:] if copy.holds(secret)], [])
             self.assertEqual(copy.earlier(), [])
+        for _ in range(5):
+            work = [copy.follow(other, max_bytes=(200 + 200 * index) * KIB)["had_work"]
+                    for index, copy in enumerate(copies) for other in copies if other is not copy]
+        self.assertFalse(any(work), "copies that follow each other settle")
         host.work()
         for copy in copies:
             self.converge(copy)
