@@ -272,6 +272,10 @@ class Fetcher {
     if (record_.current_us > now_us) record_.current_us = 0;  // The clock was set back.
     if (manifest_.age_us >= 0)
       record_.current_us = std::max(record_.current_us, now_us - manifest_.age_us);
+    // The source samples its age, so its newest commit can be a little more recent.
+    const std::int64_t head_us = manifest_.epochs.back().end.time_us - record_.skew_us;
+    if (head_us <= std::min(now_us, record_.current_us + 15 * kSecondUs))
+      record_.current_us = std::max(record_.current_us, head_us);
     // Readers need a record while the older epochs are being fetched.
     return record_.seq == 0 ? copy_.save() : Result<void>{};
   }
