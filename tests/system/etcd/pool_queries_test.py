@@ -89,6 +89,7 @@ class Migrations(PoolTest):
         catch_up(a, b)
 
         # A machine that is not a holder fetches only the histories that have the VM.
+        self.expect(a, "pool copies", 0, "a a current.* b a current.* c a current")
         self.expect(c, "why gone", 0, r"^gone \(dom\d+\) on b was destroyed.*the copy of b is .* old")
         self.assertEqual([path.name for path in c.dir.glob("**/copies/*.git")], ["b.git"])
         for host in (a, c):
@@ -161,7 +162,7 @@ class Hosts(PoolTest):
         self.expect(a, "--host typo log", 3, "typo.*hint:")
         self.expect(a, "--host private log", 3, "share-history")
         self.expect(a, "why secret", 5, "migrated away from a.*could not search private.*shows this VM on private")
-        for command in ("log -n 30 /aged/day", "blame /aged", "read /aged/day --at aged", "pin list", "why aged170"):
+        for command in ("log -n 30 /aged/day", "blame /aged --at aged", "read /aged/day --at aged", "pin list", "why aged170"):
             self.assertEqual(vxs(a, "--host", "b", *command.split()).stdout, b.vxs(*command.split()).stdout)
         for command in ("fsck", "status --history", "git log -1"):
             self.expect(a, f"--host b {command}", 0, "the copy of b is .* old")
@@ -183,7 +184,7 @@ class Hosts(PoolTest):
         b.start()
         catch_up(a, b)
         self.expect(a, "--host b log -n 1", 0, "--host b~1 selects its previous history")
-        self.expect(a, "--host b~1 read /aged/day", 0, "^180 .*b replaced this history")
+        self.expect(a, "--host b~1 read /aged/day --at aged", 0, "^35 .*b replaced this history")
         self.expect(a, "--host b~2 log", 3, "the oldest is --host b~1")
         for host in (a, b):
             self.expect(host, "why web1", 5, r"^web1 \(dom1\) on b~1 was last seen running")

@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <set>
 
+#include "daemon/config/runtime_directory.hh"
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
 #include "store/base/error_text.hh"
@@ -111,8 +112,9 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   const auto member = context.common.names_copy() ? std::nullopt : read_ha_member(location.socket);
   bool is_copy = false, is_synced = false;
   if (member && !member->is_serving() && store::read_copy_record(location.history_dir)) {
-    const auto copy =
-        HistoryCopy::read(location.runtime_dir, "the HA store", {location.history_dir, ""});
+    const auto copy = HistoryCopy::read(
+        config::runtime_directory(std::filesystem::path(location.socket).parent_path()),
+        kHaStoreLabel, {location.history_dir, ""});
     copy.print_note();
     if (context.json()) context.out.add_footer(copy.json_note());
   } else if (member && !member->is_serving()) {

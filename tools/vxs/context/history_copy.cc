@@ -88,8 +88,10 @@ std::string HistoryCopy::describe() const {
     text += fmt::format("; its clock is {} {}", format_elapsed(std::abs(offset)),
                         offset > 0 ? "ahead" : "behind");
   }
-  if (!store::earlier_copies(directory).empty())
-    text += fmt::format("; --host {}~1 selects its previous history", host);
+  if (const auto paths = store::earlier_copies(directory); !paths.empty()) {
+    text += fmt::format("; {} selects its previous history",
+                        host == kHaStoreLabel ? "-R " + paths.front() : "--host " + host + "~1");
+  }
   return text;
 }
 

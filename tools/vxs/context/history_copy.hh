@@ -12,6 +12,9 @@
 
 namespace vxs::tools {
 
+/// HistoryCopy::host for a standby's copy.
+inline constexpr const char* kHaStoreLabel = "the HA store";
+
 struct HistoryCopy {
   /// The value for --host: "NAME", or "NAME~N" for the Nth history before the host's current one.
   std::string host;

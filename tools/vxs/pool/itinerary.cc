@@ -34,12 +34,18 @@ bool is_balanced(const Stays& stays) {
   return std::ranges::count_if(stays, arrives) == std::ranges::count_if(stays, departs);
 }
 
+/// In a migration within one host, both domains exist at the same time.
+bool may_come_from(const Stay* arrival, const Stay* source) {
+  return source != nullptr &&
+         (source->host != arrival->host || arrival->first_seq < source->vm().migrated_out_at->seq);
+}
+
 /// Orders the domains of one VM. Only the present offset of a clock is known, so times decide
 /// last: after each host's own order, and after the rule that an arrival follows a departure.
 Stays order_stays(Stays left) {
   const bool uses_migrations = is_balanced(left);
   Stays ordered;
-  for (bool is_in_transit = false; !left.empty();) {
+  for (const Stay* source = nullptr; !left.empty();) {
     const auto is_origin = [](const Stay* stay) { return departs(stay) && !arrives(stay); };
     const bool must_travel_on =
         std::ranges::count_if(left, arrives) > 1 && std::ranges::none_of(left, is_origin);
@@ -47,13 +53,13 @@ Stays order_stays(Stays left) {
       const bool skips_domain = std::ranges::any_of(left, [&](const Stay* other) {
         return other->host == stay->host && other->first_seq < stay->first_seq;
       });
-      const bool breaks_chain = arrives(stay)
-                                    ? !is_in_transit || (must_travel_on && !departs(stay))
-                                    : (is_in_transit && departs(stay)) ||
-                                          (stay->vm().awaits_migration && ordered.empty());
+      const bool breaks_chain =
+          arrives(stay) ? !may_come_from(stay, source) || (must_travel_on && !departs(stay))
+                        : (source != nullptr && departs(stay)) ||
+                              (stay->vm().awaits_migration && ordered.empty());
       return std::tuple(skips_domain, uses_migrations && breaks_chain, stay_start_us(stay));
     });
-    if (arrives(*next) || departs(*next)) is_in_transit = departs(*next);
+    if (arrives(*next) || departs(*next)) source = departs(*next) ? *next : nullptr;
     ordered.push_back(*next);
     left.erase(next);
   }
@@ -147,7 +153,7 @@ std::vector<ItineraryEvent> list_events(const Stays& ordered) {
             ? 0
             : stay_start_us(stay) - on_local_clock(source, *source->vm().migrated_out_at);
     if (arrives(stay)) {
-      if (std::abs(transit_us) > kMaxHandoverUs) list_departure();
+      if (!may_come_from(stay, source) || std::abs(transit_us) > kMaxHandoverUs) list_departure();
       events.push_back(
           event_at(stay, "migration", *vm.migrated_in_at,
                    fmt::format("migrated {}to {}",
@@ -158,7 +164,14 @@ std::vector<ItineraryEvent> list_events(const Stays& ordered) {
       events.push_back(event_at(stay, "start", vm.created_at,
                                 (vm.created_at.is_inferred ? "was on " : "started on ") + place));
     }
-    std::ranges::move(events_during(stay), std::back_inserter(events));
+    for (ItineraryEvent& event : events_during(stay)) {
+      // A migration that did not complete belongs among the events of its source.
+      const auto previous = std::find_if(events.rbegin(), events.rend(), [&](const auto& other) {
+        return !vm.awaits_migration || !event.time_us || other.time_us <= event.time_us ||
+               other.kind == "start" || other.kind == "migration";
+      });
+      events.insert(previous.base(), std::move(event));
+    }
     if (departs(stay)) source = stay;
   }
   list_departure();

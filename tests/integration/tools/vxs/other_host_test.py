@@ -64,7 +64,7 @@ class OtherHostTest(unittest.TestCase):
             self.assertIn("cannot use --host", self.vxs(f"--host hvm {command}").stderr)
 
     def test_names(self):
-        self.assertEqual(self.vxs("--host here read /aged/day", VXS_REPOSITORY="/absent").stdout, "180\n")
+        self.assertEqual(self.vxs("--host here read dom1:name", VXS_REPOSITORY="/absent").stdout, "local-vm\n")
         self.assertEqual(self.vxs("--host here quota").returncode, 0)
         for name in ("typo", "../copies/hvm", "hvm~1"):
             self.assertEqual(self.vxs(f"--host {name} log").returncode, 3)
@@ -77,8 +77,8 @@ class OtherHostTest(unittest.TestCase):
 
     def test_why_finds_recorded_migrations(self):
         self.assertRegex(self.vxs("why vm80").stdout, r"(?s)started on hvm as dom1.*migrated from hvm to hvm as dom2")
-        failed = self.vxs("why vm40").stdout
-        self.assertRegex(failed, r"(?s)^vm40 \(dom\d+\) on life-cycle.*failed to migrate in on life-cycle")
+        failed = self.vxs("why vm40").stdout  # It was renamed later.
+        self.assertRegex(failed, r"(?s)^vm41 \(dom3\) on life-cycle.*as dom3.*failed to migrate in on .*shut down on")
         self.assertNotIn("migrated", failed)
 
     def test_why_names_a_damaged_copy_and_still_answers(self):
