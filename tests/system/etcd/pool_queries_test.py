@@ -72,6 +72,7 @@ class PoolTest(unittest.TestCase):
 class Migrations(PoolTest):
     def test_why_follows_vms_to_a_host_that_dies(self):
         a, b, c = self.pool.add("a"), self.pool.add("b", runs_etcd=False), self.pool.add("c", runs_etcd=False)
+        self.pool.add("d", aged=False, runs_etcd=False)
         self.pool.administer("copies", "--enable")
         web, idle, gone = Vm(a, "web1"), Vm(b, "idle"), Vm(b, "gone")
         web.migrate(b)
@@ -89,9 +90,9 @@ class Migrations(PoolTest):
         catch_up(a, b)
 
         # A machine that is not a holder fetches only the histories that have the VM.
-        self.expect(a, "pool copies", 0, "a a current.* b a current.* c a current")
+        self.expect(a, "pool copies", 0, "b a current.* c a current.* d a current")
         self.expect(c, "why gone", 0, r"^gone \(dom\d+\) on b was destroyed.*the copy of b is .* old")
-        self.assertEqual([path.name for path in c.dir.glob("**/copies/*.git")], ["b.git"])
+        self.assertEqual([path.name for path in c.dir.glob("**/copies/[bd].git")], ["b.git"])
         for host in (a, c):
             for vm in travellers:
                 for operand in (vm.name, vm.uuid):
@@ -101,7 +102,7 @@ class Migrations(PoolTest):
         self.expect_events(a, "twin", "start a, namesake b")
         self.expect_events(c, "twin", "start b, namesake a")
         self.expect(a, "why aged180 --at 1h", 0, "was destroyed")
-        self.expect(a, "why nothing", 5, "searched 2 other hosts.*cannot find VM")
+        self.expect(a, "why nothing", 5, "searched 3 other hosts.*cannot find VM")
         self.expect(a, "--host a why web1", 0, r"^web1--migratedaway \(dom1\) migrated out")
 
         b.cut_power()

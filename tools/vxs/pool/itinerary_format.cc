@@ -32,7 +32,8 @@ std::vector<std::string> itinerary_notes(const Itinerary& itinerary, const VmSea
       other_ages.push_back(copy.age_us.value_or(0));
     }
   }
-  if (itinerary.subject == nullptr && !other_ages.empty()) {
+  if ((itinerary.subject == nullptr || itinerary.subject->vm().migrated_out_at) &&
+      !other_ages.empty()) {
     notes.push_back(fmt::format("searched {}, as of at most {} ago",
                                 plural(other_ages.size(), "other host"),
                                 format_elapsed(std::ranges::max(other_ages))));

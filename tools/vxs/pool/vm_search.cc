@@ -89,8 +89,7 @@ class PoolSearcher {
     obtain({held.begin(), held.end()});
     VXS_TRY(search_histories());
     VXS_TRY(ask_holders());
-    if (revision_.empty() && !is_located() &&
-        (!unread_.empty() || !result_.unseen.empty() || !result_.notes.empty())) {
+    if (revision_.empty() && !is_located() && may_be_elsewhere()) {
       // The VM list is more recent than a holder's copies, and includes hosts that share nothing.
       const Names listed = hosts_listing_vm(pool_command, names_);
       obtain(listed);
@@ -113,6 +112,12 @@ class PoolSearcher {
   [[nodiscard]] bool is_located() const {
     return std::ranges::any_of(
         result_.stays, [](const Stay& stay) { return stay.holds_vm() && !stay.is_stale(); });
+  }
+
+  [[nodiscard]] bool may_be_elsewhere() const {
+    const auto has_left = [](const Stay& stay) { return stay.vm().migrated_out_at.has_value(); };
+    return !unread_.empty() || !result_.unseen.empty() || !result_.notes.empty() ||
+           std::ranges::all_of(result_.stays, has_left);
   }
 
   /// Returns the wait for a reply that may lead to a history of which there is no copy here.

@@ -168,7 +168,8 @@ class RefreshGroup {
 }
 const foreground = new RefreshGroup(150);
 const background = new RefreshGroup(3000);
-const scheduleRefresh = () => [foreground, background].forEach((group) => group.schedule());
+const pool = new RefreshGroup(3000); // These queries are slow while a host is unreachable.
+const scheduleRefresh = () => [foreground, background, pool].forEach((group) => group.schedule());
 
 /// While `isEnabled` is set, also refreshes the queries every ten seconds. This is for results that
 /// change without a commit, such as a wait that times out.
@@ -302,7 +303,7 @@ export function useQuery(
       signalFirstPaint();
     }
     run();
-    const { queries } = isBackground ? background : foreground;
+    const { queries } = command.startsWith('pool') ? pool : isBackground ? background : foreground;
     if (!isImmutable) queries.add(run);
     return () => {
       controller.abort();

@@ -42,7 +42,7 @@ function StoreRow({ row }) {
 }
 
 function PoolStatus() {
-  const { rows, error, isComplete } = useQuery('pool-status', {}, { isBackground: true });
+  const { rows, error, isComplete } = useQuery('pool-status');
   const [stores, problems, [summary]] = ['pool_store/', 'pool_problem/', 'pool_summary/'].map(
     (kind) => rows.filter((row) => row.schema.startsWith(kind)),
   );
@@ -94,7 +94,7 @@ function VmRow({ row }) {
 }
 
 export function Hosts() {
-  const { rows, error, isComplete } = useQuery('pool', {}, { isBackground: true });
+  const { rows, error, isComplete } = useQuery('pool');
   usePeriodicRefresh(true);
   return html`
     <div class="view hosts">

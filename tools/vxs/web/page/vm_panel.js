@@ -166,7 +166,7 @@ function RecentChanges({ instance, vm, route }) {
 
 /// The VM's migrations, with a link to its diagnosis on each host.
 function Itinerary({ uuid }) {
-  const { rows } = useQuery('pool-why', { vm: uuid }, { isBackground: true });
+  const { rows } = useQuery('pool-why', { vm: uuid });
   const { events = [], notes } = rows.find((row) => row.events) ?? {};
   if (events.every(({ kind, host }) => host === events[0].host && kind !== 'departure'))
     return null;
