@@ -105,6 +105,9 @@ class PoolSearcher {
     for (const std::string& host : unread_) {
       if (!holder_error_.empty()) result_.unseen[host] = holder_error_;
     }
+    if (result_.stays.empty() && !result_.is_listed_elsewhere)
+      result_.notes.emplace_back(
+          "if this host has been reinstalled, search from another member too");
     return std::move(result_);
   }
 
@@ -146,7 +149,7 @@ class PoolSearcher {
     std::map<std::string, std::future<Result<client::HostCopy>>> replies;
     Names held;
     for (const std::string& host : hosts) {
-      if (!requested_.insert(host).second) continue;
+      if (host == own_name_ || !requested_.insert(host).second) continue;
       unread_.erase(host);
       if (!paths_.find(host).empty()) held.insert(host);
       replies[host] =
@@ -171,19 +174,16 @@ class PoolSearcher {
 
   void add_copy(const std::string& host, const Result<client::HostCopy>& found) {
     if (!found || found->directory.empty()) {
-      if (host != own_name_)
-        result_.unseen[host] = found ? "the history has not arrived yet" : found.error().text();
+      result_.unseen[host] = found ? "the history has not arrived yet" : found.error().text();
       return;
     }
     const HistoryCopy copy = HistoryCopy::read(paths_.in_memory(), host, *found);
-    if (host != own_name_) result_.copies.emplace(host, copy);
+    result_.copies.emplace(host, copy);
     for (const HistoryCopy& earlier : copy.earlier(paths_))
       result_.copies.emplace(earlier.host, earlier);
   }
 
   Result<void> ask_holders() {
-    // The VM may have run here before this host was reinstalled.
-    if (result_.stays.empty() && !requested_.contains(own_name_)) unread_.insert(own_name_);
     while (!unread_.empty() && holder_error_.empty() && asked_ != names_) {
       const std::string name = *std::ranges::find_if(
           names_, [this](const std::string& each) { return !asked_.contains(each); });
@@ -203,11 +203,9 @@ class PoolSearcher {
           break;
         }
         obtain(candidates);
-        unread_.erase(own_name_);
         VXS_TRY(search_histories());
       }
     }
-    unread_.erase(own_name_);
     return {};
   }
 
