@@ -106,8 +106,8 @@ class Migrations(PoolTest):
         self.expect(a, "--host a why web1", 0, r"^web1--migratedaway \(dom1\) migrated out")
 
         b.cut_power()
-        story = (r"^web1 \(dom\d+\) on b .*vif0.* started on a as dom1 .* migrated from a to b .* on b: .*mapping shared"
-                 r".* b has been silent or out of reach since 2")
+        story = (r"^web1 \(dom\d+\) on b .*vif0.* started on a as dom1 .* migrated from a to b .* on b: "
+                 r".*mapping shared.* b has been silent or out of reach since 2")
         for host in (a, c):
             self.expect(host, "why web1", 1, story)
             self.expect(host, f"why {idle.uuid}", 5, r"^idle \(dom1\) on b was last seen running(?!.*destroyed)")
@@ -163,7 +163,8 @@ class Hosts(PoolTest):
         self.expect(a, "--host typo log", 3, "typo.*hint:")
         self.expect(a, "--host private log", 3, "share-history")
         self.expect(a, "why secret", 5, "migrated away from a.*could not search private.*shows this VM on private")
-        for command in ("log -n 30 /aged/day", "blame /aged --at aged", "read /aged/day --at aged", "pin list", "why aged170"):
+        for command in ("log -n 30 /aged/day", "blame /aged --at aged", "read /aged/day --at aged", "pin list",
+                        "why aged170"):
             self.assertEqual(vxs(a, "--host", "b", *command.split()).stdout, b.vxs(*command.split()).stdout)
         for command in ("fsck", "status --history", "git log -1"):
             self.expect(a, f"--host b {command}", 0, "the copy of b is .* old")

@@ -25,7 +25,8 @@ class OtherHostTest(unittest.TestCase):
         cls.host.start_vm("local-vm")
         cls.host.sync()
         cls.copies, cls.config = cls.host.dir / "copies", cls.host.dir / "pool.toml"
-        cls.config.write_text(f"[replication]\netcd = ['http://127.0.0.1:1']\nname = 'here'\ncopies-dir = '{cls.copies}'\n")
+        cls.config.write_text(f"[replication]\netcd = ['http://127.0.0.1:1']\nname = 'here'\n"
+                              f"copies-dir = '{cls.copies}'\n")
         for name in ("hvm", "life-cycle"):
             run("git", "init", "--bare", "--object-format=sha1", "--initial-branch=main", cls.copies / f"{name}.git")
             run("sh", "-c", 'xzcat "$0" | git --git-dir "$1" fast-import', RECORDINGS / f"{name}.fast-export.xz",
@@ -68,7 +69,8 @@ class OtherHostTest(unittest.TestCase):
         self.assertEqual(self.vxs("--host here quota").returncode, 0)
         for name in ("typo", "../copies/hvm", "hvm~1"):
             self.assertEqual(self.vxs(f"--host {name} log").returncode, 3)
-        alone = run(BUILD / "tools/vxs", "--config=/dev/null", "--host=hvm", "log", check=False, env=self.host.environment)
+        alone = run(BUILD / "tools/vxs", "--config=/dev/null", "--host=hvm", "log", check=False,
+                    env=self.host.environment)
         self.assertIn("not in a pool", alone.stderr)
 
     def test_suggested_commands_keep_the_host(self):
