@@ -126,15 +126,12 @@ function computeLayout(instances) {
 function useViewport(element) {
   const [viewport, setViewport] = useState({ top: 0, height: 1200, width: 800 });
   useEffect(() => {
+    const node = element.current; // A scroll event can arrive after the chart has been removed.
     const update = () =>
-      setViewport({
-        top: element.current.scrollTop,
-        height: element.current.clientHeight,
-        width: element.current.clientWidth,
-      });
+      setViewport({ top: node.scrollTop, height: node.clientHeight, width: node.clientWidth });
     const observer = new ResizeObserver(update);
-    observer.observe(element.current);
-    element.current.addEventListener('scroll', update, { passive: true });
+    observer.observe(node);
+    node.addEventListener('scroll', update, { passive: true });
     return () => observer.disconnect();
   }, []);
   return viewport;

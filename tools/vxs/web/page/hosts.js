@@ -110,7 +110,7 @@ export function Hosts() {
         rows.length > 0 &&
         html`
           <${Table} title="VMs" columns=${['VM', 'Host', 'Domain', 'Started', 'UUID']}>
-            ${rows.map((row) => html`<${VmRow} key=${row.store ?? row.host + row.uuid} row=${row} />`)}
+            ${rows.map((row) => html`<${VmRow} key=${row.host + row.uuid} row=${row} />`)}
           <//>
         `
       }
