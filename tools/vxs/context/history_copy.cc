@@ -10,6 +10,8 @@
 #include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
 #include "store/base/time_text.hh"
+#include "store/history/reader/commit.hh"
+#include "store/history/reader/repository.hh"
 #include "store/history/reader/revision.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/errors.hh"
@@ -21,6 +23,13 @@ namespace {
 /// The copy of a working host is never older.
 constexpr std::int64_t kMaxFreshCopyAgeUs = 15 * kSecondUs;
 
+Result<std::int64_t> newest_change_us(const std::string& directory) {
+  const auto repository = VXS_TRY(store::reader::Repository::open(directory));
+  const auto id = VXS_TRY(repository.main_head());
+  const auto head = VXS_TRY(store::reader::read_commit_head(repository, id));
+  return head.time_us;
+}
+
 }  // namespace
 
 HistoryCopy HistoryCopy::read(const std::string& run_directory, std::string host,
@@ -29,6 +38,12 @@ HistoryCopy HistoryCopy::read(const std::string& run_directory, std::string host
       store::read_copy_record(found.directory, run_directory).value_or(store::CopyRecord());
   const std::int64_t now_us =
       std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+  // The record lags by a few seconds, but a silence cannot start before the last fetched change.
+  if (record.current_us > 0 &&
+      (!found.warning.empty() || now_us - record.current_us > kMaxFreshCopyAgeUs)) {
+    const std::int64_t change_us = newest_change_us(found.directory).value_or(0) - record.skew_us;
+    if (change_us <= record.updated_us) record.current_us = std::max(record.current_us, change_us);
+  }
   std::optional<std::int64_t> age_us;
   // A time in the future means that this machine's clock has been set back.
   if (record.current_us > 0 && record.current_us <= now_us + kSecondUs)
