@@ -187,6 +187,7 @@ class OutputTest(unittest.TestCase):
         vxs("path", "/missing")
         vxs("status", "--history")
         vxs("status")
+        self.check_other_host()
         (repository / "shallow").write_text(vxs("show", "HEAD~20")[0]["commit"] + "\n")
         for query in (["log"], ["blame", "/local"], ["vms"]):
             self.assertEqual(vxs(*query)[-1]["schema"], "missing/v1")
@@ -308,7 +309,6 @@ class OutputTest(unittest.TestCase):
         expected = set(KINDS)
         with self.subTest("recorded host"):
             self.check_recorded_host()
-            self.check_other_host()
         daemon = [BUILD / "daemon/vxenstored", "--no-fork", "--xen", "off"]
         with self.background(daemon), WireClient() as client:
             eventually(lambda: client.connect_ex(str(self.dir / "run/socket")) == 0)

@@ -13,7 +13,8 @@ from pathlib import Path
 from aged_store import copy_aged_store
 from simulated_host import BUILD, SimulatedHost, run
 
-RECORDINGS = Path(__file__).parents[3] / "recordings/vxenstored"
+SOURCE = Path(__file__).resolve().parents[4]
+RECORDINGS = SOURCE / "tests/recordings/vxenstored"
 
 
 class OtherHostTest(unittest.TestCase):
@@ -72,6 +73,15 @@ class OtherHostTest(unittest.TestCase):
         alone = run(BUILD / "tools/vxs", "--config=/dev/null", "--host=hvm", "log", check=False,
                     env=self.host.environment)
         self.assertIn("not in a pool", alone.stderr)
+
+    def test_completion_offers_the_hosts(self):
+        wrapper = self.host.dir / "vxs"
+        wrapper.write_text(f'#!/bin/sh\nexec "{BUILD}/tools/vxs" --config "{self.config}" "$@"\n')
+        wrapper.chmod(0o755)
+        for words, expected in (("--host h", "hvm\n"), ("--host hvm bla", "blame\n"), ("--host hvm why l", "")):
+            result = run("bash", SOURCE / "tools/vxs/completion/vxs", "vxs", *words.split(),
+                         env=self.host.environment | {"PATH": f"{self.host.dir}:/usr/bin:/bin"})
+            self.assertEqual(result.stdout, expected)
 
     def test_suggested_commands_keep_the_host(self):
         command = re.search(r"'vxs --config \S+ (--host life-cycle why .*?)'", self.vxs("--host life-cycle why").stdout)
