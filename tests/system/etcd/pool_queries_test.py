@@ -72,6 +72,7 @@ class PoolTest(unittest.TestCase):
 class Migrations(PoolTest):
     def test_why_follows_vms_to_a_host_that_dies(self):
         a, b, c = self.pool.add("a"), self.pool.add("b", runs_etcd=False), self.pool.add("c", runs_etcd=False)
+        self.pool.add("d", aged=False, runs_etcd=False)
         self.pool.administer("copies", "--enable")
         web, idle, gone = Vm(a, "web1"), Vm(b, "idle"), Vm(b, "gone")
         web.migrate(b)
@@ -89,8 +90,9 @@ class Migrations(PoolTest):
         catch_up(a, b)
 
         # A machine that is not a holder fetches only the histories that have the VM.
+        self.expect(a, "pool copies", 0, "b a current.* c a current.* d a current")
         self.expect(c, "why gone", 0, r"^gone \(dom\d+\) on b was destroyed.*the copy of b is .* old")
-        self.assertEqual([path.name for path in c.dir.glob("**/copies/*.git")], ["b.git"])
+        self.assertEqual([path.name for path in c.dir.glob("**/copies/[bd].git")], ["b.git"])
         for host in (a, c):
             for vm in travellers:
                 for operand in (vm.name, vm.uuid):
@@ -100,12 +102,12 @@ class Migrations(PoolTest):
         self.expect_events(a, "twin", "start a, namesake b")
         self.expect_events(c, "twin", "start b, namesake a")
         self.expect(a, "why aged180 --at 1h", 0, "was destroyed")
-        self.expect(a, "why nothing", 5, "searched 2 other hosts.*cannot find VM")
+        self.expect(a, "why nothing", 5, "searched 3 other hosts.*cannot find VM")
         self.expect(a, "--host a why web1", 0, r"^web1--migratedaway \(dom1\) migrated out")
 
         b.cut_power()
-        story = (r"^web1 \(dom\d+\) on b .*vif0.* started on a as dom1 .* migrated from a to b .* on b: .*mapping shared"
-                 r".* b has been silent or out of reach since 2")
+        story = (r"^web1 \(dom\d+\) on b .*vif0.* started on a as dom1 .* migrated from a to b .* on b: "
+                 r".*mapping shared.* b has been silent or out of reach since 2")
         for host in (a, c):
             self.expect(host, "why web1", 1, story)
             self.expect(host, f"why {idle.uuid}", 5, r"^idle \(dom1\) on b was last seen running(?!.*destroyed)")
@@ -161,7 +163,8 @@ class Hosts(PoolTest):
         self.expect(a, "--host typo log", 3, "typo.*hint:")
         self.expect(a, "--host private log", 3, "share-history")
         self.expect(a, "why secret", 5, "migrated away from a.*could not search private.*shows this VM on private")
-        for command in ("log -n 30 /aged/day", "blame /aged", "read /aged/day --at aged", "pin list", "why aged170"):
+        for command in ("log -n 30 /aged/day", "blame /aged --at aged", "read /aged/day --at aged", "pin list",
+                        "why aged170"):
             self.assertEqual(vxs(a, "--host", "b", *command.split()).stdout, b.vxs(*command.split()).stdout)
         for command in ("fsck", "status --history", "git log -1"):
             self.expect(a, f"--host b {command}", 0, "the copy of b is .* old")
@@ -183,10 +186,10 @@ class Hosts(PoolTest):
         b.start()
         catch_up(a, b)
         self.expect(a, "--host b log -n 1", 0, "--host b~1 selects its previous history")
-        self.expect(a, "--host b~1 read /aged/day", 0, "^180 .*b replaced this history")
+        self.expect(a, "--host b~1 read /aged/day --at aged", 0, "^35 .*b replaced this history")
         self.expect(a, "--host b~2 log", 3, "the oldest is --host b~1")
-        for host in (a, b):
-            self.expect(host, "why web1", 5, r"^web1 \(dom1\) on b~1 was last seen running")
+        self.expect(b, "--host b~1 log", 3, "on another member")
+        self.expect(a, "why web1", 5, r"^web1 \(dom1\) on b~1 was last seen running")
 
 
 if __name__ == "__main__":

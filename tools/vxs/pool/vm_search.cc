@@ -89,8 +89,7 @@ class PoolSearcher {
     obtain({held.begin(), held.end()});
     VXS_TRY(search_histories());
     VXS_TRY(ask_holders());
-    if (revision_.empty() && !is_located() &&
-        (!unread_.empty() || !result_.unseen.empty() || !result_.notes.empty())) {
+    if (revision_.empty() && !is_located() && may_be_elsewhere()) {
       // The VM list is more recent than a holder's copies, and includes hosts that share nothing.
       const Names listed = hosts_listing_vm(pool_command, names_);
       obtain(listed);
@@ -106,6 +105,9 @@ class PoolSearcher {
     for (const std::string& host : unread_) {
       if (!holder_error_.empty()) result_.unseen[host] = holder_error_;
     }
+    if (result_.stays.empty() && !result_.is_listed_elsewhere)
+      result_.notes.emplace_back(
+          "if this host has been reinstalled, search from another member too");
     return std::move(result_);
   }
 
@@ -113,6 +115,12 @@ class PoolSearcher {
   [[nodiscard]] bool is_located() const {
     return std::ranges::any_of(
         result_.stays, [](const Stay& stay) { return stay.holds_vm() && !stay.is_stale(); });
+  }
+
+  [[nodiscard]] bool may_be_elsewhere() const {
+    const auto has_left = [](const Stay& stay) { return stay.vm().migrated_out_at.has_value(); };
+    return !unread_.empty() || !result_.unseen.empty() || !result_.notes.empty() ||
+           std::ranges::all_of(result_.stays, has_left);
   }
 
   /// Returns the wait for a reply that may lead to a history of which there is no copy here.
@@ -141,7 +149,7 @@ class PoolSearcher {
     std::map<std::string, std::future<Result<client::HostCopy>>> replies;
     Names held;
     for (const std::string& host : hosts) {
-      if (!requested_.insert(host).second) continue;
+      if (host == own_name_ || !requested_.insert(host).second) continue;
       unread_.erase(host);
       if (!paths_.find(host).empty()) held.insert(host);
       replies[host] =
@@ -166,19 +174,16 @@ class PoolSearcher {
 
   void add_copy(const std::string& host, const Result<client::HostCopy>& found) {
     if (!found || found->directory.empty()) {
-      if (host != own_name_)
-        result_.unseen[host] = found ? "the history has not arrived yet" : found.error().text();
+      result_.unseen[host] = found ? "the history has not arrived yet" : found.error().text();
       return;
     }
     const HistoryCopy copy = HistoryCopy::read(paths_.in_memory(), host, *found);
-    if (host != own_name_) result_.copies.emplace(host, copy);
+    result_.copies.emplace(host, copy);
     for (const HistoryCopy& earlier : copy.earlier(paths_))
       result_.copies.emplace(earlier.host, earlier);
   }
 
   Result<void> ask_holders() {
-    // The VM may have run here before this host was reinstalled.
-    if (result_.stays.empty() && !requested_.contains(own_name_)) unread_.insert(own_name_);
     while (!unread_.empty() && holder_error_.empty() && asked_ != names_) {
       const std::string name = *std::ranges::find_if(
           names_, [this](const std::string& each) { return !asked_.contains(each); });
@@ -198,11 +203,9 @@ class PoolSearcher {
           break;
         }
         obtain(candidates);
-        unread_.erase(own_name_);
         VXS_TRY(search_histories());
       }
     }
-    unread_.erase(own_name_);
     return {};
   }
 
