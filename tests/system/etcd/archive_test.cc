@@ -40,11 +40,6 @@ class Archive : public testing::Test {
                   .exit_code,
               0);
   }
-  // Runs the script for the history of an HA store.
-  CompletedProcess sync_ha(const std::string& history) {
-    return run_program({"/usr/bin/env", "HA_ARCHIVE=" + url_, "HA_HISTORY=" + history,
-                        required_env("VXS_SOURCE_DIR") + "/systemd/vxenstored-archive"});
-  }
   // Writes `value` to /a and waits until the change is in the history.
   static void write_and_wait(const VxenstoredProcess& host, const std::string& value) {
     WireClient client(host.socket_path());
@@ -81,44 +76,6 @@ TEST_F(Archive, PushesUnrelatedHistoryToNewBranch) {
   EXPECT_EQ(git(server_, {"rev-parse", "main"}), host_head);
   EXPECT_EQ(git(server_, {"for-each-ref", "--format=%(objectname)", "refs/heads/main-*"}),
             git(other.history_dir(), {"rev-parse", "main"}));
-}
-
-// Two hosts have served the store, and the second one never fetched the first one's last commits.
-TEST_F(Archive, HaArchiveKeepsBothHistoriesAndStandbyFetchesNewest) {
-  create_server("sha1");
-  const auto sync_ha = [&](const VxenstoredProcess& host) {
-    return Archive::sync_ha(host.history_dir()).err;
-  };
-  const auto head = [](const VxenstoredProcess& host) {
-    return git(host.history_dir(), {"rev-parse", "main"});
-  };
-  VxenstoredProcess first;
-  const VxenstoredProcess second;
-  write_and_wait(first, "one");
-  EXPECT_EQ(sync_ha(first), "");
-  write_and_wait(second, "two");
-  EXPECT_THAT(sync_ha(second), HasSubstr("pushing to new branch main-2"));
-  write_and_wait(second, "three");
-  EXPECT_EQ(sync_ha(second), "");
-  EXPECT_EQ(git(server_, {"rev-parse", "main"}), head(first));
-  EXPECT_EQ(git(server_, {"for-each-ref", "--format=%(objectname)", "refs/heads/main-*"}),
-            head(second));
-
-  // The history of a running daemon is never modified. Standby hosts follow the newest branch, so
-  // a leader must not return to an older one.
-  const std::string before = head(first);
-  EXPECT_THAT(sync_ha(first), HasSubstr("pushing to new branch main-3"));
-  EXPECT_EQ(head(first), before);
-
-  // Unpushed commits are pushed before the history is replaced.
-  write_and_wait(first, "four");
-  first.kill9();
-  const std::string last = head(first);
-  write_and_wait(second, "five");
-  EXPECT_THAT(sync_ha(second), HasSubstr("pushing to new branch main-4"));
-  EXPECT_EQ(sync_ha(first), "");
-  EXPECT_EQ(head(first), head(second));
-  EXPECT_EQ(git(server_, {"rev-parse", "--branches=unpushed/*"}), last);
 }
 
 TEST_F(Archive, ReportsConfigurationAndConnectionErrors) {

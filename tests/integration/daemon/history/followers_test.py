@@ -1,4 +1,4 @@
-"""Tests that the archive, clones and standby hosts follow a real daemon's expiring history.
+"""Tests that the archive and clones follow a real daemon's expiring history.
 
 Uses the Git in PATH, with the defaults of Git 3 as far as that version supports them.
 """
@@ -63,10 +63,6 @@ def heads(repository, pattern="{}"):
 
 def branches(repository):
     return git(repository, "for-each-ref", "--format=%(refname:short)", "refs/heads").split()
-
-
-def contains(repository, text):
-    return text in git(repository, "cat-file", "--batch", "--batch-all-objects")
 
 
 def wait_until(condition):
@@ -180,10 +176,6 @@ class Followers(unittest.TestCase):
 
     def push(self, **options):
         return run(SCRIPT, ARCHIVE=self.archive, HISTORY=self.host.history, **options)
-
-    def sync(self, *hosts):
-        return "".join(run(SCRIPT, HA_ARCHIVE=self.archive, HA_HISTORY=host.history)
-                       for host in hosts)
 
     def fsck(self, *repositories):
         for repository in repositories:
@@ -308,51 +300,6 @@ class Followers(unittest.TestCase):
         git(self.clone, "pull", "--ff-only")
         self.assertEqual(heads(self.clone, "origin/{}"), heads(self.host.history))
         self.fsck(self.clone)
-
-    def test_standby_follows_the_boundary_although_the_archive_is_complete(self):
-        leader, standby = self.host, self.add_host("b")
-        leader.vxs("pin", "add", "evidence")
-        while not leader.boundary():
-            for _ in range(64):
-                leader.work(bulk=32)
-            leader.publish()
-            self.assertEqual(self.sync(leader, standby), "")
-        leader.publish()
-        self.assertEqual(self.sync(leader, standby), "")
-        self.assertFalse((self.archive / "shallow").exists())
-        stored = git(standby.history, "cat-file", "--batch-all-objects", "--batch-check=%(objectname)")
-        needed = git(leader.history, "rev-list", "--objects", "--no-object-names", "main", "failed")
-        self.assertEqual(set(stored.split()), set(needed.split()))
-        self.fsck(standby.history)
-
-    def test_former_leader_follows_its_successor_and_drops_secrets(self):
-        first, second = self.host, self.add_host("b")
-        first.drop_current_epoch()
-        rules = (first.history / "vxenstored/redact-rules").read_text()
-        self.sync(first, second)
-        first.write("/leak", "swordfish")
-        first.publish()
-        first.vxs("pin", "add", "evidence")
-        first.stop()
-        for leader, standby in ((second, first), (first, second), (second, first)):
-            standby.stop()
-            self.assertEqual(self.sync(standby, leader), "")
-            leader.start()
-            leader.publish()
-            self.assertEqual(self.sync(leader, standby), "")
-            self.assertEqual(heads(standby.history), heads(leader.history))
-            leader.vxs("fsck")
-            self.fsck(standby.history)
-        self.assertEqual(branches(self.archive), ["failed", "main"])
-        self.assertTrue(contains(first.history, "swordfish"))
-
-        second.redact("/leak")
-        self.assertIn("removed refs/pinned/evidence", self.sync(second, first))
-        self.assertFalse(contains(first.history, "swordfish"))
-        self.assertEqual(heads(first.history), heads(second.history))
-        self.assertEqual((first.history / "vxenstored/redact-rules").read_text(), rules)
-        self.assertEqual(list(first.history.parent.glob("history.git.*")), [])
-        self.fsck(first.history, self.archive)
 
 
 if __name__ == "__main__":

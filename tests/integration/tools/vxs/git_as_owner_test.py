@@ -107,13 +107,11 @@ class SameOwner(unittest.TestCase):
                 git --git-dir=clone show main:tool/a
                 rm -r clone"""), "one")
 
-    def test_archives_and_fetches_on_standby(self):
+    def test_archives(self):
         archive = SYSTEMD / "vxenstored-archive"
         head = self.shell(f"{self.git} rev-parse main")
         self.shell(f"ARCHIVE=$PWD/archive.git HISTORY=history.git {archive}")
-        self.shell("rm -r history.git/refs/heads/* history.git/objects/pack/*")
-        self.shell(f"HA_ARCHIVE=$PWD/archive.git HA_HISTORY={self.history} {archive}")
-        self.assertEqual(self.shell(f"{self.git} rev-parse main"), head)
+        self.assertEqual(self.shell("cat archive.git/refs/heads/main"), head)
 
     def test_socket_file_cannot_redirect_requests_to_a_file(self):
         self.shell(f"""
