@@ -41,6 +41,7 @@ vxs_library(vxs_runtime
 vxs_library(vxs_client
   SOURCES
     client/forwarding.cc
+    client/history_sharing.cc
     client/lists.cc
     client/pool_status.cc
     client/status.cc
@@ -166,6 +167,7 @@ vxs_library(vxs_daemon
     history/history_process.cc
     history/history_program.cc
     history/history_storage.cc
+    history/shared_history.cc
     checkpoint/checkpoint_scheduler.cc
     checkpoint/checkpointer.cc
     files/instance_files.cc

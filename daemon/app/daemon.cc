@@ -85,15 +85,17 @@ void Daemon::set_up_history(std::optional<history::Snapshot> initial) {
     return resources_.files.instance().state_fd();
   };
   const RecoveredState& recovered = service_.recovered();
-  history_.emplace(HistoryFeed::Dependencies{.config = resources_.config,
-                                             .program = resources_.history_program,
-                                             .overflow = journal_files().env(),
-                                             .state_directory = state_directory,
-                                             .loop = loop_,
-                                             .server = server(),
-                                             .journal = journal()},
-                   recovered.writes_history ? std::optional(recovered.history) : std::nullopt,
-                   std::move(initial));
+  history_.emplace(
+      HistoryFeed::Dependencies{.config = resources_.config,
+                                .program = resources_.history_program,
+                                .overflow = journal_files().env(),
+                                .state_directory = state_directory,
+                                .loop = loop_,
+                                .server = server(),
+                                .journal = journal(),
+                                .sharing_socket = std::move(resources_.sharing_socket)},
+      recovered.writes_history ? std::optional(recovered.history) : std::nullopt,
+      std::move(initial));
 }
 
 void Daemon::set_up_checkpoints() {

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/client/history_sharing.hh"
 #include "daemon/config/runtime_directory.hh"
 #include "daemon/config/salvage.hh"
 #include "daemon/history/history_storage.hh"
@@ -22,6 +23,7 @@
 #include "daemon/update/inherited_files.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/base/error_text.hh"
+#include "store/base/unix_socket.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -108,7 +110,14 @@ Result<void> Resources::acquire(supervisor::InheritedState& inherited) {
     lacked_ring_file_ = ring_file_error() == ENOENT;
     hypervisor = VXS_TRY(open_xen(config, supervisor, inherited, xen.required));
   }
-  if (config.ha_store) lease = VXS_TRY(Lease::connect(config.run_dir));
+  if (!config.ha_store) return {};
+  lease = VXS_TRY(Lease::connect(config.run_dir));
+  const std::string path = config.run_dir + '/' + client::kSharingSocketName;
+  if (auto socket = connect_unix(path, SOCK_SEQPACKET)) {
+    sharing_socket = *std::move(socket);
+  } else if (socket.error() != ENOENT && socket.error() != ECONNREFUSED) {  // 0.3.0 does not listen
+    return os_error("cannot connect to", path, socket.error());
+  }
   return {};
 }
 

@@ -45,6 +45,7 @@ struct Resources {
   std::optional<JournalFiles> journal_files;
   std::unique_ptr<Hypervisor> hypervisor;  ///< null without Xen
   std::unique_ptr<Lease> lease;            ///< null except in an HA store
+  Descriptor sharing_socket;               ///< see daemon/client/history_sharing.hh
   confinement::User user = confinement::User::current();
   confinement::Status confinement;
 

@@ -3,20 +3,18 @@
 #include <history.pb.h>
 
 #include <algorithm>
-#include <string_view>
 #include <utility>
 
 namespace vxs::daemon::history {
 namespace {
 
 constexpr std::size_t kMaxCommands = 100;
-constexpr std::string_view kPending = "pending";
 
 }  // namespace
 
 std::uint64_t CommandQueue::add(std::vector<std::string> args) {
   if (commands_.size() == kMaxCommands) commands_.pop_front();
-  commands_.push_back({.id = ++last_id_, .args = std::move(args), .status = std::string(kPending)});
+  commands_.push_back({.id = ++last_id_, .args = std::move(args), .status = kPending});
   return last_id_;
 }
 
@@ -33,7 +31,7 @@ const CommandQueue::Command* CommandQueue::next() const {
 void CommandQueue::update(const pb::Progress& progress) {
   for (Command& command : commands_) {
     if (command.id == progress.command_id() && command.status == kPending) {
-      command.status = progress.has_command_error() ? "error " + progress.command_error() : "done";
+      command.status = progress.has_command_error() ? "error " + progress.command_error() : kDone;
     }
   }
 }

@@ -17,6 +17,9 @@ class Progress;
 /// Keeps the most recent commands and their results. Not thread-safe.
 class CommandQueue {
  public:
+  static constexpr const char* kPending = "pending";
+  static constexpr const char* kDone = "done";
+
   struct Command {
     std::uint64_t id = 0;
     std::vector<std::string> args;

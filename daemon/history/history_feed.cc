@@ -39,7 +39,7 @@ HistoryFeed::HistoryFeed(Dependencies deps, std::optional<history::HistoryStartI
     return;
   }
   const auto on_durable = [this](Seq seq) {
-    journal_.history_done(seq);
+    shared_ ? shared_->update() : journal_.history_done(seq);
     server_.accounts().trim_history_backlog(seq);
   };
   process_.emplace(
@@ -54,6 +54,8 @@ HistoryFeed::HistoryFeed(Dependencies deps, std::optional<history::HistoryStartI
           .take_snapshot = snapshot_source(server_, std::move(initial)),
           .on_durable = on_durable},
       *start);
+  if (deps.sharing_socket)
+    shared_.emplace(std::move(deps.sharing_socket), config_, deps.loop, journal_, *process_);
 }
 
 bool HistoryFeed::needs_update() const {
@@ -70,6 +72,7 @@ void HistoryFeed::update() {
   batch_start_seq_ = journal_.last_seq();
   batch_start_bytes_ = journal_.bytes_since_checkpoint();
   if (process_) process_->tick();
+  if (shared_) shared_->update();
 }
 
 bool HistoryFeed::awaits(Seq seq) const {
@@ -92,9 +95,12 @@ ControlResult HistoryFeed::handle_command(ControlArgs args) {
   if (args.size() == 2 && args[0] == "status") {
     const auto command_id = parse_integer<std::uint64_t>(args[1]);
     if (!command_id) return tl::unexpected(protocol::ErrorCode::kInval);
-    return process_->command_status(*command_id).substr(0, protocol::kMaxPayload - 1);
+    const std::string status =
+        shared_ ? shared_->command_status(*command_id) : process_->command_status(*command_id);
+    return status.substr(0, protocol::kMaxPayload - 1);
   }
-  return std::to_string(process_->add_command({args.begin(), args.end()}));
+  const std::vector<std::string> words(args.begin(), args.end());
+  return std::to_string(shared_ ? shared_->add_command(words) : process_->add_command(words));
 }
 
 void HistoryFeed::relieve_backlog() {

@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "daemon/history/history_process.hh"
+#include "daemon/history/shared_history.hh"
 #include "daemon/server/control/control.hh"
 #include "daemon/server/server.hh"
 #include "store/journal/journal.hh"
@@ -26,6 +27,7 @@ class HistoryFeed {
     EventLoop& loop;
     Server& server;
     store::Journal& journal;
+    Descriptor sharing_socket{};  ///< Only in an HA store; see SharedHistory.
   };
   /// Writes no history if `start` is nullopt. `initial` is the imported or restored state. It
   /// becomes the first snapshot, so that every later change has its own commit.
@@ -63,6 +65,7 @@ class HistoryFeed {
   store::Journal& journal_;
   const store::OverflowEnv& overflow_;
   std::optional<history::HistoryProcess> process_;
+  std::optional<history::SharedHistory> shared_;
   /// The journal's position at the last update().
   Seq batch_start_seq_ = 0;
   std::uint64_t batch_start_bytes_ = 0;

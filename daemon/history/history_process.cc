@@ -123,7 +123,8 @@ void HistoryProcess::tick() {
     if (!is_lagging() && commands_.next() == nullptr && !running_->is_outdated) {
       running_->last_heard_at = now;
     }
-    if (running_->settings != fixed_settings(deps_.config)) running_->is_outdated = true;
+    if (is_paused_ || running_->settings != fixed_settings(deps_.config))
+      running_->is_outdated = true;
     // Allow more time after each failure, because repairing a large repository can take long.
     const auto timeout = deps_.hang_timeout * (1U << std::min(failures_, kMaxHangDoublings));
     if (now - running_->last_heard_at > timeout) {
@@ -134,7 +135,7 @@ void HistoryProcess::tick() {
   if (running_ && !running_->channel) {
     if (auto outcome = running_->process.wait_for(0ms)) handle_exit(*std::move(outcome));
   }
-  if (!running_ && !is_finished_ && now >= restart_at_) start();
+  if (!running_ && !is_finished_ && !is_paused_ && now >= restart_at_) start();
   advance_snapshot();
   send_update();
 }
@@ -153,7 +154,7 @@ void HistoryProcess::stop(std::chrono::milliseconds timeout, const std::function
   stop_timeout_ = timeout;
   for (const auto deadline = Clock::now() + timeout; Clock::now() < deadline;) {
     tick();
-    if (is_finished_ || (!running_ && status_.state != State::kWriting)) break;
+    if (is_finished_ || (!running_ && (is_paused_ || status_.state != State::kWriting))) break;
     pump();
     std::this_thread::sleep_for(1ms);
     receive();
@@ -369,7 +370,11 @@ void HistoryProcess::advance_snapshot() {
 }
 
 void HistoryProcess::update_redaction_rules() {
-  if (auto rules = deps_.config.redaction_rules(); rules != configured_rules_) {
+  std::vector<std::string> rules = deps_.config.redaction_rules();
+  for (const std::string& rule : shared_rules_) {
+    if (std::ranges::find(rules, rule) == rules.end()) rules.push_back(rule);
+  }
+  if (rules != configured_rules_) {
     configured_rules_ = rules;
     for (std::string& rule : active_rules_) {
       if (std::ranges::find(rules, rule) == rules.end()) rules.push_back(std::move(rule));

@@ -119,6 +119,10 @@ class HistoryProcess {
   void publish_soon();
   /// Like publish_soon(), and also covers the next record, which the reader may be waiting for.
   void publish_for_reader();
+  /// While paused, the process publishes and exits, and no new one starts.
+  void set_paused(bool is_paused) noexcept { is_paused_ = is_paused; }
+  /// Sets the redaction rules that apply in addition to the configured ones.
+  void set_shared_rules(std::vector<std::string> rules) { shared_rules_ = std::move(rules); }
   /// See CommandQueue.
   [[nodiscard]] std::uint64_t add_command(std::vector<std::string> args);
   [[nodiscard]] std::string command_status(std::uint64_t id) const { return commands_.status(id); }
@@ -170,7 +174,9 @@ class HistoryProcess {
   bool publish_requested_ = false;
   /// The first record after the last publish_for_reader(), until the process has been told of it.
   std::optional<Seq> awaited_seq_;
-  std::vector<std::string> configured_rules_;
+  bool is_paused_ = false;
+  std::vector<std::string> shared_rules_;
+  std::vector<std::string> configured_rules_;  ///< Includes the shared rules.
   /// The configured redaction rules, followed by the removed ones that still apply.
   std::vector<std::string> active_rules_;
   Seq rules_changed_seq_ = 0;  ///< The last record that may precede configured_rules_.

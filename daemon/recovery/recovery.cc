@@ -231,7 +231,8 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
   // Detect a previous daemon that restored the state from the history but crashed before it could
   // record that in a commit. The checkpoint is then still the one that restore_tree_from_history()
   // wrote.
-  if (*history_seq != 0 && store::seq_distance(*history_seq, report.checkpoint_seq).has_jump &&
+  if (!deps_.config.ha_store && *history_seq != 0 &&
+      store::seq_distance(*history_seq, report.checkpoint_seq).has_jump &&
       report.checkpoint_seq <= *history_seq + store::kSeqJump) {
     state_.history.restored_seq = report.checkpoint_seq;
   }

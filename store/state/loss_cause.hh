@@ -23,6 +23,7 @@ enum class LossCause : std::uint8_t {
   kCrash,
   kImport,
   kOtherLeader,
+  kEtcdLoss,  ///< `vxs pool recover --accept-loss`
   kReplaced,  ///< The repository was moved aside, deleted, or replaced with an older copy.
   kOtherState,
   kReport,  ///< `vxs report` left the period out, or its original already lacked it.
@@ -57,6 +58,7 @@ inline constexpr auto kLossInfo = std::to_array<LossInfo>({
     {LossKind::kUnexpectedGap, "crash", "the history process crashed on these records"},
     {LossKind::kExpectedGap, "import", "state imported from another Xenstore daemon"},
     {LossKind::kExpectedGap, "other-leader", "this host was not the leader"},
+    {LossKind::kExpectedGap, "etcd-loss", "the store was recovered after data loss in etcd"},
     {LossKind::kUnexpectedGap, "replaced", "the repository was removed or replaced"},
     {LossKind::kUnexpectedGap, "other-state", "the repository held the history of another state"},
     {LossKind::kRemoval, "report", "not in this report"},
@@ -100,7 +102,8 @@ inline constexpr std::string_view kFirstResetReason = "earlier history is unavai
 [[nodiscard]] constexpr bool gap_hides_reset(std::string_view reason, std::string_view boot_id,
                                              std::string_view previous_boot_id) {
   return boot_id != previous_boot_id && !reason.ends_with(kRestoreReason) &&
-         cause_of_reason(reason) != LossCause::kOtherLeader;
+         cause_of_reason(reason) != LossCause::kOtherLeader &&
+         cause_of_reason(reason) != LossCause::kEtcdLoss;
 }
 
 }  // namespace vxs::store

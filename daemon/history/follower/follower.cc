@@ -475,6 +475,9 @@ LossCause Follower::find_gap_cause(const store::HistoryWriter& writer, Seq from,
   if (skip_reason_) return *skip_reason_;
   LossCause known = from <= follow.gap_cause_until() ? store::parse_loss_cause(follow.gap_cause())
                                                      : LossCause::kUnknown;
+  if (known == LossCause::kOtherLeader && writer.durable_seq() != 0 &&
+      store::seq_distance(from, to).has_jump)
+    return LossCause::kEtcdLoss;
   if (known == LossCause::kUnknown && from == resync_from_) known = LossCause::kDisabled;
   if (known == LossCause::kUnknown && writer.durable_seq() != 0 &&
       store::seq_distance(from, to).has_jump)

@@ -1,0 +1,92 @@
+#include "daemon/client/history_sharing.hh"
+
+#include <fmt/format.h>
+#include <sys/socket.h>
+
+#include <cerrno>
+#include <utility>
+
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
+
+namespace vxs::client {
+
+void SharedRules::merge_added(const SharedRules& other) {
+  added.insert(other.added.begin(), other.added.end());
+  purged.insert(other.purged.begin(), other.purged.end());
+}
+
+std::string SharedRules::format() const {
+  std::string text;
+  for (const std::string& rule : configured) text += fmt::format("configured {}\n", rule);
+  for (const auto& [rule, seq] : added)
+    text += fmt::format("{} {} {}\n", purged.contains(rule) ? "purged" : "added", seq, rule);
+  return text;
+}
+
+void SharedRules::parse_line(std::string_view name, std::string_view value) {
+  if (name == "configured") configured.emplace(value);
+  if (name != "added" && name != "purged") return;
+  const auto seq = parse_integer<Seq>(consume_until(value, ' '));
+  if (!seq) return;
+  added.emplace(value, *seq);
+  if (name == "purged") purged.emplace(value);
+}
+
+std::string HistoryNotice::format() const {
+  std::string text = fmt::format("command {}\nwriting {:d}\n", command, is_writing);
+  if (oldest_copy) text += fmt::format("oldest-copy {}\n", *oldest_copy);
+  return text + rules.format();
+}
+
+HistoryNotice HistoryNotice::parse(std::string_view text) {
+  HistoryNotice notice;
+  for (std::string_view value : split_lines(text)) {
+    const std::string_view name = consume_until(value, ' ');
+    if (name == "command") notice.command = parse_integer<std::uint64_t>(value).value_or(0);
+    if (name == "writing") notice.is_writing = value == "1";
+    if (name == "oldest-copy") notice.oldest_copy = parse_integer<Seq>(value);
+    notice.rules.parse_line(name, value);
+  }
+  return notice;
+}
+
+std::string HistoryGrant::format() const {
+  std::string text = fmt::format("command {}\nmay-write {:d}\nunknown-copy {:d}\n", command,
+                                 may_write, has_unknown_copy);
+  for (const Seq seq : copies) text += fmt::format("copy {}\n", seq);
+  for (const std::string& rule : rules) text += fmt::format("rule {}\n", rule);
+  return text;
+}
+
+HistoryGrant HistoryGrant::parse(std::string_view text) {
+  HistoryGrant grant;
+  for (std::string_view value : split_lines(text)) {
+    const std::string_view name = consume_until(value, ' ');
+    if (name == "command") grant.command = parse_integer<std::uint64_t>(value).value_or(0);
+    if (name == "may-write") grant.may_write = value == "1";
+    if (name == "unknown-copy") grant.has_unknown_copy = value == "1";
+    if (name == "copy") grant.copies.insert(parse_integer<Seq>(value).value_or(0));
+    if (name == "rule") grant.rules.emplace(value);
+  }
+  return grant;
+}
+
+void SharingChannel::send(std::string state) {
+  if (is_open() && state != sent_ && ::send(fd(), state.data(), state.size(), MSG_NOSIGNAL) > 0)
+    sent_ = std::move(state);
+}
+
+std::optional<std::string> SharingChannel::receive() {
+  std::optional<std::string> newest;
+  while (is_open()) {
+    const ssize_t size = ::recv(fd(), nullptr, 0, MSG_PEEK | MSG_TRUNC);
+    if (size < 0 && errno == EAGAIN) break;
+    std::string state(size > 0 ? static_cast<std::size_t>(size) : 0, '\0');
+    has_ended_ = size <= 0 || ::recv(fd(), state.data(), state.size(), 0) != size;
+    if (!has_ended_) newest = std::move(state);
+  }
+  return newest;
+}
+
+}  // namespace vxs::client

@@ -1,0 +1,86 @@
+#include "daemon/history/shared_history.hh"
+
+#include <algorithm>
+#include <utility>
+
+namespace vxs::daemon::history {
+namespace {
+
+/// The journal grows to at most this size for the sake of copies, because etcd stores it and a new
+/// leader must download it.
+constexpr std::uint64_t kMaxBytesForCopies = 64U << 20U;
+
+}  // namespace
+
+SharedHistory::SharedHistory(Descriptor socket, const config::Config& config, EventLoop& loop,
+                             store::Journal& journal, HistoryProcess& process)
+    : config_(config),
+      journal_(journal),
+      process_(process),
+      channel_(std::move(socket)),
+      readable_(loop.readable(channel_.fd(), [this] { receive(); })) {
+  process_.set_paused(true);
+  readable_.enable();
+}
+
+void SharedHistory::receive() {
+  if (const auto text = channel_.receive()) grant_ = client::HistoryGrant::parse(*text);
+  if (!channel_.is_open()) readable_ = {};
+  process_.set_shared_rules({grant_.rules.begin(), grant_.rules.end()});
+  process_.set_paused(!grant_.may_write);
+  process_.tick();
+  update();
+}
+
+void SharedHistory::update() {
+  const std::vector<std::string> configured = config_.redaction_rules();
+  notice_.rules.configured = {configured.begin(), configured.end()};
+  notice_.is_writing = grant_.may_write || process_.pid() != 0;
+  collect_finished_commands();
+  release_records();
+  channel_.send(notice_.format());
+}
+
+void SharedHistory::release_records() {
+  const std::uint64_t max_bytes = std::min(kMaxBytesForCopies, config_.journal_max_bytes / 2);
+  const Seq written = std::min(process_.durable_seq(), journal_.last_seq());
+  const bool keeps_all = grant_.has_unknown_copy && journal_.bytes() <= max_bytes;
+  notice_.oldest_copy.reset();
+  for (const Seq seq : grant_.copies) {
+    if (seq < journal_.durable_seq() && !journal_.find_segment(seq + 1)) continue;
+    if (!keeps_all) journal_.history_done(std::min(seq, written));
+    if (journal_.bytes() > max_bytes) continue;
+    notice_.oldest_copy = seq;
+    return;
+  }
+  if (!keeps_all) journal_.history_done(written);
+}
+
+std::uint64_t SharedHistory::add_command(const std::vector<std::string>& args) {
+  const std::uint64_t id = process_.add_command(args);
+  pending_commands_[id] = args;
+  return id;
+}
+
+void SharedHistory::collect_finished_commands() {
+  for (; !pending_commands_.empty(); pending_commands_.erase(pending_commands_.begin())) {
+    const auto& [id, args] = *pending_commands_.begin();
+    const std::string status = process_.command_status(id);
+    if (status == CommandQueue::kPending) return;
+    if (status != CommandQueue::kDone) continue;
+    notice_.command = id;
+    if (args[0] == "redact") last_rules_ = {args.begin() + 1, args.end()};
+    for (const std::string& rule : last_rules_) {
+      notice_.rules.added.emplace(rule, process_.durable_seq());
+      if (args[0] == "drop") notice_.rules.purged.insert(rule);
+    }
+  }
+}
+
+std::string SharedHistory::command_status(std::uint64_t id) const {
+  std::string status = process_.command_status(id);
+  if (status == CommandQueue::kDone && id > grant_.command) status = CommandQueue::kPending;
+  return status;
+}
+
+}  // namespace vxs::daemon::history
