@@ -40,6 +40,7 @@ vxs_library(vxs_runtime
 
 vxs_library(vxs_client
   SOURCES
+    client/copies.cc
     client/forwarding.cc
     client/history_sharing.cc
     client/lists.cc
