@@ -7,6 +7,7 @@ vxs_library(vxs_replication
     journal/journal_restorer.cc
     leader/bootstrap.cc
     leader/ha_keys.cc
+    leader/history_reports.cc
     leader/journal_upload.cc
     leader/key_poller.cc
     leader/leader.cc
@@ -72,7 +73,9 @@ vxs_executable(vxenstored-replicate
     app/pool_monitor.cc
     app/pool_vms.cc
     app/forwarder.cc
+    app/ha_copy.cc
     app/ha_directories.cc
+    app/ha_history.cc
     app/leader_marker.cc
     app/lease_socket.cc
     app/lineage_file.cc

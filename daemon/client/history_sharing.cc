@@ -19,24 +19,20 @@ void SharedRules::merge_added(const SharedRules& other) {
 std::string SharedRules::format() const {
   std::string text;
   for (const std::string& rule : configured) text += fmt::format("configured {}\n", rule);
-  for (const auto& [rule, seq] : added)
-    text += fmt::format("{} {} {}\n", purged.contains(rule) ? "purged" : "added", seq, rule);
+  for (const std::string& rule : added)
+    text += fmt::format("{} {}\n", purged.contains(rule) ? "purged" : "added", rule);
   return text;
 }
 
 void SharedRules::parse_line(std::string_view name, std::string_view value) {
   if (name == "configured") configured.emplace(value);
-  if (name != "added" && name != "purged") return;
-  const auto seq = parse_integer<Seq>(consume_until(value, ' '));
-  if (!seq) return;
-  added.emplace(value, *seq);
+  if (name == "added" || name == "purged") added.emplace(value);
   if (name == "purged") purged.emplace(value);
 }
 
 std::string HistoryNotice::format() const {
-  std::string text = fmt::format("command {}\nwriting {:d}\n", command, is_writing);
-  if (oldest_copy) text += fmt::format("oldest-copy {}\n", *oldest_copy);
-  return text + rules.format();
+  return fmt::format("command {}\nwriting {:d}\nseq {}\njournal-start {}\n{}", command, is_writing,
+                     seq, journal_start, rules.format());
 }
 
 HistoryNotice HistoryNotice::parse(std::string_view text) {
@@ -45,15 +41,16 @@ HistoryNotice HistoryNotice::parse(std::string_view text) {
     const std::string_view name = consume_until(value, ' ');
     if (name == "command") notice.command = parse_integer<std::uint64_t>(value).value_or(0);
     if (name == "writing") notice.is_writing = value == "1";
-    if (name == "oldest-copy") notice.oldest_copy = parse_integer<Seq>(value);
+    if (name == "seq") notice.seq = parse_integer<Seq>(value).value_or(0);
+    if (name == "journal-start") notice.journal_start = parse_integer<Seq>(value).value_or(0);
     notice.rules.parse_line(name, value);
   }
   return notice;
 }
 
 std::string HistoryGrant::format() const {
-  std::string text = fmt::format("command {}\nmay-write {:d}\nunknown-copy {:d}\n", command,
-                                 may_write, has_unknown_copy);
+  std::string text = fmt::format("command {}\nmay-write {:d}\nunknown-copy {:d}\nawaited {}\n",
+                                 command, may_write, has_unknown_copy, awaited_seq);
   for (const Seq seq : copies) text += fmt::format("copy {}\n", seq);
   for (const std::string& rule : rules) text += fmt::format("rule {}\n", rule);
   return text;
@@ -66,6 +63,7 @@ HistoryGrant HistoryGrant::parse(std::string_view text) {
     if (name == "command") grant.command = parse_integer<std::uint64_t>(value).value_or(0);
     if (name == "may-write") grant.may_write = value == "1";
     if (name == "unknown-copy") grant.has_unknown_copy = value == "1";
+    if (name == "awaited") grant.awaited_seq = parse_integer<Seq>(value).value_or(0);
     if (name == "copy") grant.copies.insert(parse_integer<Seq>(value).value_or(0));
     if (name == "rule") grant.rules.emplace(value);
   }

@@ -6,7 +6,6 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -24,8 +23,7 @@ using RuleSet = std::set<std::string>;
 /// The redaction rules that a member passes on to the others.
 struct SharedRules {
   RuleSet configured{};
-  /// The rules of `vxs redact`, each with the last record that was written without it.
-  std::map<std::string, Seq> added{};
+  RuleSet added{};   ///< By `vxs redact`.
   RuleSet purged{};  ///< The added rules whose earlier values must be deleted.
 
   /// Adds the rules of `vxs redact` in `other`.
@@ -41,8 +39,8 @@ struct HistoryNotice {
   SharedRules rules{};
   std::uint64_t command = 0;  ///< The ID of the last command that has modified the history.
   bool is_writing = false;    ///< A history process is running.
-  /// The oldest of HistoryGrant::copies whose later records are all in the journal.
-  std::optional<Seq> oldest_copy{};
+  Seq seq = 0;                ///< The newest record that it has published.
+  Seq journal_start = 0;      ///< The journal has every record after this one.
 
   [[nodiscard]] std::string format() const;
   [[nodiscard]] static HistoryNotice parse(std::string_view text);
@@ -56,6 +54,7 @@ struct HistoryGrant {
   std::set<Seq> copies{};
   bool has_unknown_copy = true;  ///< The journal should keep all its records.
   std::uint64_t command = 0;     ///< The commands up to this ID have reached the other members.
+  Seq awaited_seq = 0;           ///< The records up to this one should be published promptly.
 
   [[nodiscard]] std::string format() const;
   [[nodiscard]] static HistoryGrant parse(std::string_view text);

@@ -3,12 +3,28 @@
 #include <algorithm>
 #include <utility>
 
+#include "store/state/seq_jump.hh"
+
 namespace vxs::daemon::history {
 namespace {
 
 /// The journal grows to at most this size for the sake of copies, because etcd stores it and a new
 /// leader must download it.
 constexpr std::uint64_t kMaxBytesForCopies = 64U << 20U;
+
+Seq journal_start(const store::Journal& journal) {
+  Seq high = journal.durable_seq();
+  // The search must not find the records before a jump.
+  for (Seq low = high - std::min(high, store::kSeqJump / 2); low < high;) {
+    const Seq middle = low + (high - low) / 2;
+    if (journal.find_segment(middle + 1)) {
+      high = middle;
+    } else {
+      low = middle + 1;
+    }
+  }
+  return high;
+}
 
 }  // namespace
 
@@ -29,6 +45,7 @@ void SharedHistory::receive() {
   process_.set_shared_rules({grant_.rules.begin(), grant_.rules.end()});
   process_.set_paused(!grant_.may_write);
   process_.tick();
+  if (grant_.awaited_seq > process_.durable_seq()) process_.publish_soon();
   update();
 }
 
@@ -38,22 +55,21 @@ void SharedHistory::update() {
   notice_.is_writing = grant_.may_write || process_.pid() != 0;
   collect_finished_commands();
   release_records();
+  notice_.seq = process_.durable_seq();
+  notice_.journal_start = journal_start(journal_);
   channel_.send(notice_.format());
 }
 
 void SharedHistory::release_records() {
   const std::uint64_t max_bytes = std::min(kMaxBytesForCopies, config_.journal_max_bytes / 2);
   const Seq written = std::min(process_.durable_seq(), journal_.last_seq());
-  const bool keeps_all = grant_.has_unknown_copy && journal_.bytes() <= max_bytes;
-  notice_.oldest_copy.reset();
-  for (const Seq seq : grant_.copies) {
-    if (seq < journal_.durable_seq() && !journal_.find_segment(seq + 1)) continue;
-    if (!keeps_all) journal_.history_done(std::min(seq, written));
-    if (journal_.bytes() > max_bytes) continue;
-    notice_.oldest_copy = seq;
-    return;
+  if (grant_.has_unknown_copy && journal_.bytes() <= max_bytes) return;
+  for (auto copy = grant_.copies.lower_bound(journal_start(journal_)); copy != grant_.copies.end();
+       ++copy) {
+    journal_.history_done(std::min(*copy, written));
+    if (journal_.bytes() <= max_bytes) return;
   }
-  if (!keeps_all) journal_.history_done(written);
+  journal_.history_done(written);
 }
 
 std::uint64_t SharedHistory::add_command(const std::vector<std::string>& args) {
@@ -71,7 +87,7 @@ void SharedHistory::collect_finished_commands() {
     notice_.command = id;
     if (args[0] == "redact") last_rules_ = {args.begin() + 1, args.end()};
     for (const std::string& rule : last_rules_) {
-      notice_.rules.added.emplace(rule, process_.durable_seq());
+      notice_.rules.added.insert(rule);
       if (args[0] == "drop") notice_.rules.purged.insert(rule);
     }
   }

@@ -4,13 +4,16 @@
 
 namespace vxs::replication {
 
-Result<Forwarder> Forwarder::start(const Options& options, const ServeOptions& serve) {
+Result<Forwarder> Forwarder::start(const Options& options, const ServeOptions& serve,
+                                   const HaCopy& copy) {
   Forwarder forwarder;
   if (!serve.listen.empty()) forwarder.listen_ = VXS_TRY(parse_address(serve.listen));
-  forwarder.tunnels_ = VXS_TRY(start_tunnels({.host = options.name,
-                                              .credentials = options.etcd,
-                                              .daemon_socket = daemon_socket_path(serve),
-                                              .probe_interval = serve.ttl}));
+  forwarder.tunnels_ =
+      VXS_TRY(start_tunnels({.host = options.name,
+                             .credentials = options.etcd,
+                             .daemon_socket = daemon_socket_path(serve),
+                             .probe_interval = serve.ttl,
+                             .serve_history = std::bind_front(&HaCopy::serve, &copy)}));
   const auto connect = [&tunnels = *forwarder.tunnels_](const std::string& member) {
     return tunnels.connect(member);
   };

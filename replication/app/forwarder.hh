@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "replication/app/ha_copy.hh"
 #include "replication/app/options.hh"
 #include "replication/grpc/tunnel.hh"
 #include "replication/leader/leader.hh"
@@ -17,14 +18,16 @@ namespace vxs::replication {
 /// The destructor closes all connections and ends the threads.
 class Forwarder {
  public:
-  /// Fails like start_tunnels() and Proxy::start().
-  [[nodiscard]] static Result<Forwarder> start(const Options& options, const ServeOptions& serve);
+  /// Fails like start_tunnels() and Proxy::start(). `copy` must outlive the result.
+  [[nodiscard]] static Result<Forwarder> start(const Options& options, const ServeOptions& serve,
+                                               const HaCopy& copy);
 
   /// Follows the members and the leader key that `leader` has read, and passes the result of the
   /// probes back to it. Cheap if nothing has changed. Fails like Tunnels::listen().
   [[nodiscard]] Result<void> update(Leader& leader);
   /// Returns whether the probes or this host's clients fail to reach the leader.
   [[nodiscard]] bool is_leader_unreachable() const;
+  [[nodiscard]] Tunnels& tunnels() noexcept { return *tunnels_; }
 
  private:
   Forwarder() = default;

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "replication/leader/actions.hh"
+#include "store/base/env.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {
@@ -21,7 +22,13 @@ struct HaDirectories {
   [[nodiscard]] std::string journal() const;
   /// Path of the file that holds the newest state of the store that this host has seen.
   [[nodiscard]] std::string lineage_file() const { return state + "/last-terms"; }
+  /// Path of the file that holds the redaction rules that this host has seen.
+  [[nodiscard]] std::string rules_file() const { return state + "/redactions"; }
 };
+
+/// Durably replaces one of those files with `text` and a checksum.
+[[nodiscard]] Result<void> write_state_file(Env& env, const std::string& path,
+                                            const std::string& text);
 
 /// Waits until no daemon holds the locks on the state and journal directories, creating the
 /// directories if necessary. Fails after `timeout`; the message identifies the lock holder.

@@ -15,14 +15,22 @@
 
 namespace vxs::replication {
 
-Result<LeaseSocket> LeaseSocket::listen(const std::string& run_dir) {
-  const std::string path = run_dir + "/" + client::kLeaseSocketName;
+Result<Descriptor> listen_for_daemon(const std::string& path) {
   (void)::unlink(path.c_str());
   auto socket = bind_unix(path, SOCK_SEQPACKET);
-  if (!socket || ::chmod(path.c_str(), 0600) != 0 || ::listen(socket->get(), 4) != 0) {
+  if (!socket || ::chmod(path.c_str(), 0600) != 0 || ::listen(socket->get(), SOMAXCONN) != 0) {
     return os_error("cannot listen on", path, socket ? errno : socket.error());
   }
-  return LeaseSocket(*std::move(socket));
+  return *std::move(socket);
+}
+
+Descriptor accept_daemon(const Descriptor& listener) {
+  return Descriptor(::accept4(listener.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
+}
+
+Result<LeaseSocket> LeaseSocket::listen(const std::string& run_dir) {
+  Descriptor socket = VXS_TRY(listen_for_daemon(run_dir + "/" + client::kLeaseSocketName));
+  return LeaseSocket(std::move(socket));
 }
 
 std::vector<int> LeaseSocket::descriptors() const {
@@ -31,10 +39,7 @@ std::vector<int> LeaseSocket::descriptors() const {
 }
 
 bool LeaseSocket::receive() {
-  for (;;) {
-    Descriptor connection(
-        ::accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
-    if (!connection) break;
+  while (Descriptor connection = accept_daemon(listener_)) {
     daemon_ = std::move(connection);  // the previous daemon has exited or is being replaced
     sent_ = {};
     has_recovered_ = false;

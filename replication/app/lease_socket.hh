@@ -11,6 +11,11 @@
 
 namespace vxs::replication {
 
+/// Replaces `path` with a private SOCK_SEQPACKET socket.
+[[nodiscard]] Result<Descriptor> listen_for_daemon(const std::string& path);
+/// Returns a non-blocking connection, or an empty descriptor if none is waiting.
+[[nodiscard]] Descriptor accept_daemon(const Descriptor& listener);
+
 class LeaseSocket {
  public:
   /// Listens on `<run_dir>/lease`, replacing any existing socket.

@@ -1,10 +1,10 @@
 #include "replication/app/lineage_file.hh"
 
-#include <filesystem>
 #include <system_error>
 #include <utility>
 
 #include "daemon/logging/spdlog.hh"
+#include "replication/app/ha_directories.hh"
 #include "replication/app/os.hh"
 #include "store/base/checksum_line.hh"
 #include "store/base/text.hh"
@@ -26,9 +26,7 @@ Lineage read_lineage(Env& env, const std::string& path) {
 }
 
 Result<void> write_lineage(Env& env, const std::string& path, const Lineage& lineage) {
-  VXS_TRY(write_file(env, path + ".tmp", with_checksum(format_lineage(lineage) + '\n')));
-  VXS_TRY(env.rename_file(path + ".tmp", path));
-  return env.sync_directory(std::filesystem::path(path).parent_path());
+  return write_state_file(env, path, format_lineage(lineage) + '\n');
 }
 
 }  // namespace

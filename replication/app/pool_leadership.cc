@@ -10,6 +10,7 @@
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
 #include "replication/leader/ha_keys.hh"
+#include "replication/leader/history_reports.hh"
 #include "replication/leader/recovery.hh"
 
 namespace vxs::replication {
@@ -32,6 +33,10 @@ class StoreSession {
 
   Result<std::vector<MemberReport>> reports() {
     return context_.etcd.read(reports_request(store_)).map(parse_reports);
+  }
+
+  Result<HistoryReports> copies() {
+    return context_.etcd.read(history_reports_request(store_)).map(parse_history_reports);
   }
 
   /// Pauses between two polls. Fails on a signal, or when the time limit has passed.
@@ -78,6 +83,8 @@ Result<std::string> find_successor(StoreSession& session, const LeaderKey& leade
   for (const MemberReport& report : initial) revision = std::max(revision, report.revision);
   std::string cause = wanted.empty() ? "no other member is running"
                                      : fmt::format("{} is not a running member", wanted);
+  const HistoryReports copies = VXS_TRY(session.copies());
+  std::string second_choice;
   const Time deadline = now() + 3 * std::chrono::milliseconds(leader.ttl_ms);
   while (now() < deadline) {
     VXS_TRY(session.pause("a standby to report"));
@@ -85,10 +92,16 @@ Result<std::string> find_successor(StoreSession& session, const LeaderKey& leade
     for (const MemberReport& report : reports) {
       if (report.revision <= revision || report.host == leader.host) continue;
       if (!wanted.empty() && report.host != wanted) continue;
-      if (report.obstacle.empty()) return report.host;
+      if (report.obstacle.empty()) {
+        if (!wanted.empty() || !has_better_standby(copies, report.host, leader.host))
+          return report.host;
+        second_choice = report.host;
+        continue;
+      }
       cause = fmt::format("{} cannot serve: {}", report.host, protocol::escaped(report.obstacle));
     }
   }
+  if (!second_choice.empty()) return second_choice;
   return rejected(
       fmt::format("cannot transfer the leadership: {}; {} remains the leader", cause, leader.host));
 }

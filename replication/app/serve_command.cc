@@ -18,6 +18,7 @@
 #include "replication/app/driver.hh"
 #include "replication/app/forwarder.hh"
 #include "replication/app/ha_directories.hh"
+#include "replication/app/ha_history.hh"
 #include "replication/app/leader_marker.hh"
 #include "replication/app/lease_socket.hh"
 #include "replication/app/lineage_file.hh"
@@ -42,10 +43,11 @@ constexpr int kMaxSupervisorExits = 3;
 class ServingHost final : public Host {
  public:
   ServingHost(const Context& context, const ServeOptions& options, LeaderMarker marker,
-              LineageFile& lineage_file, Leader& leader, Forwarder& forwarder)
+              LineageFile& lineage_file, Leader& leader, Forwarder& forwarder, HaHistory& history)
       : context_(context),
         leader_(leader),
         forwarder_(forwarder),
+        history_(history),
         options_(options),
         directories_{options.run_dir, options.state_dir},
         marker_(std::move(marker)),
@@ -54,6 +56,7 @@ class ServingHost final : public Host {
   void process_events(Time deadline) override {
     log_leader(leader_.latest_seen());
     update_forwarder();
+    history_.update(leader_);
     lineage_file_.update(leader_.witnessed());
     if (leader_.is_active()) marker_.save(leader_.key());
     if (leader_.is_active() && !is_leaving_) serve();
@@ -220,6 +223,7 @@ class ServingHost final : public Host {
   const Context& context_;
   Leader& leader_;
   Forwarder& forwarder_;
+  HaHistory& history_;
   const ServeOptions& options_;
   const HaDirectories directories_;
   LeaderMarker marker_;
@@ -235,6 +239,21 @@ class ServingHost final : public Host {
   bool is_leaving_ = false;      ///< the daemon must not be started again in this term
   std::uint64_t last_term_ = 0;  ///< the last term handled by log_leader()
 };
+
+/// Returns the settings of the store's history. With invalid settings, this host still forwards its
+/// clients, but keeps no copy.
+config::Config ha_daemon_config(const Options& options, const ServeOptions& serve) {
+  const auto resolved = options.daemon_config();
+  config::Config config = resolved.value_or(config::Config());
+  if (!resolved) {
+    spdlog::error("cannot copy the history: {}", resolved.error().text());
+    config.history_enabled = false;
+  }
+  config.run_dir = std::filesystem::absolute(serve.run_dir);
+  config.state_dir = std::filesystem::absolute(serve.state_dir);
+  config.socket_path = config.run_dir + "/socket";
+  return config;
+}
 
 }  // namespace
 
@@ -267,12 +286,18 @@ int run(Context& context, const ServeOptions& options) {
                  .last_written = marker->load()},
                 lineage_file.saved(), *seq);
   logging::start(logging::Target::kStandardError);
-  const auto result = Forwarder::start(context.options, options).and_then([&](Forwarder forwarder) {
-    ServingHost host(context, options, *std::move(marker), lineage_file, leader, forwarder);
-    const auto finished = run(leader, context.etcd, host, options.run_dir);
-    host.stop();
-    return finished ? host.result() : finished;
-  });
+  HaCopy copy(ha_daemon_config(context.options, options));
+  const auto result =
+      Forwarder::start(context.options, options, copy)
+          .and_then([&](Forwarder forwarder) -> Result<void> {
+            const auto history =
+                VXS_TRY(start_ha_history(context.options, options, copy, forwarder.tunnels()));
+            ServingHost host(context, options, *std::move(marker), lineage_file, leader, forwarder,
+                             *history);
+            const auto finished = run(leader, context.etcd, host, options.run_dir);
+            host.stop();
+            return finished ? host.result() : finished;
+          });
   lineage_file.flush(leader.witnessed());
   logging::stop();
   if (result) return kExitOk;

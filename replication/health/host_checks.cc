@@ -88,6 +88,19 @@ ChangeTracker::Duration ha_silence_limit(const LeaderKey& key) {
   return 2 * std::chrono::milliseconds(std::clamp<std::uint64_t>(key.ttl_ms, 1500, 600'000));
 }
 
+void check_ha_copies(const PoolContents& pool, const std::string& store, const LeaderKey& key,
+                     client::PoolStatus& status) {
+  if (!pool.ha_copies.contains(store)) return;
+  for (const auto& [host, copy] : pool.ha_copies.at(store)) {
+    if (copy.error.empty() || copy.term != key.term || find_member(pool.members, host) == nullptr)
+      continue;
+    status.add(
+        "copy-stale",
+        fmt::format("The history of HA store '{}' on {} is stale: {}.", store, host, copy.error),
+        fmt::format("A failover may leave a gap. See 'journalctl -u vxenstored-ha' on {}.", host));
+  }
+}
+
 void check_standbys(const PoolContents& pool, const std::string& store, const LeaderKey& key,
                     ChangeTracker& tracker, client::PoolStatus& status) {
   bool has_standby = false;
@@ -168,6 +181,7 @@ void check_ha_stores(const PoolContents& pool, ChangeTracker& tracker, client::P
                  "vxenstored-ha' on each member.");
     } else {
       check_standbys(pool, store.name, key, tracker, status);
+      check_ha_copies(pool, store.name, key, status);
     }
   }
 }

@@ -63,6 +63,8 @@ Result<PoolContents> read_pool_contents(Etcd& etcd) {
     if (!store.leader || is_mirror(store.leader->state)) continue;
     const Page page = VXS_TRY(etcd.read(reports_request(store.name)));
     pool.standbys[store.name] = parse_reports(page);
+    const Page copies = VXS_TRY(etcd.read(history_reports_request(store.name)));
+    pool.ha_copies[store.name] = parse_history_reports(copies);
   }
   return pool;
 }

@@ -9,6 +9,7 @@
 
 #include "replication/etcd/etcd.hh"
 #include "replication/leader/ha_keys.hh"
+#include "replication/leader/history_reports.hh"
 #include "replication/locks/local_locks.hh"
 #include "replication/locks/lock_store.hh"
 #include "replication/pool/members.hh"
@@ -34,6 +35,7 @@ struct PoolContents {
   std::vector<PoolStore> stores;
   std::map<std::string, HostReport> host_reports;             ///< the valid ones, by member
   std::map<std::string, std::vector<MemberReport>> standbys;  ///< by HA store
+  std::map<std::string, HistoryReports> ha_copies;            ///< by HA store
   PoolLocks locks;
 };
 /// Fails only if etcd does.

@@ -46,6 +46,8 @@ class Leader final : public Replicator {
   void wake() noexcept;
   /// Sets whether this standby fails to connect to the host in latest_seen().
   void set_leader_unreachable(bool is_unreachable) noexcept;
+  /// Sets whether this standby gives the others one more TTL to acquire the key.
+  void set_yielding(bool is_yielding) noexcept { is_yielding_ = is_yielding; }
 
   /// Uploads the remaining records, releases the leader key and exits. Call this, and the next two
   /// functions, only after the daemon has exited.
@@ -204,6 +206,7 @@ class Leader final : public Replicator {
   Backoff backoff_;
   std::string obstacle_;
   bool is_exiting_ = false;
+  bool is_yielding_ = false;
   /// The last call to etcd was a successful commit. One read may follow even if a heartbeat is due,
   /// which it always is if etcd's latency exceeds the heartbeat interval.
   bool has_just_committed_ = false;

@@ -65,6 +65,7 @@ bool Leader::has_turn(const KeyPoller& poller, Time now) const {
   if (current->successor == options().host) return true;
   // Keep the old format, which every member can serve, while a member that writes it is running.
   if (formats_.upgrades(current->journal_format) && !poller.has_expired(2)) return false;
+  if (is_yielding_ && !poller.has_expired(is_released(current->state) ? 1 : 2)) return false;
   return now >= backoff_.until;
 }
 

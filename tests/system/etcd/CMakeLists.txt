@@ -13,6 +13,13 @@ vxs_add_test(hotplug
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/hotplug_test.py
   RUNS vxenstored-replicate)
 
+# The history of the HA store across failovers.
+foreach(case Failover Absence Redaction Memory Restore RandomFaults)
+  vxs_add_test(ha_history_${case}
+    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/ha_history_test.py ${case}
+    RUNS simulated_host vxenstored-replicate)
+endforeach()
+
 # Sets the system clock of one process back. vxs_preload_library() would define syscall() too.
 add_library(clock_step SHARED clock_step.cc)
 target_link_libraries(clock_step PRIVATE vxs_flags)
