@@ -2,6 +2,7 @@ vxs_library(vxs_replication
   SOURCES
     copies/copies.cc
     etcd/discovery.cc
+    pool/machines.cc
     pool/members.cc
     journal/journal_chunks.cc
     journal/upload_planner.cc
@@ -28,17 +29,30 @@ vxs_library(vxs_replication
     locks/lock_store.cc
     locks/mount_table.cc
     locks/release.cc
+    locks/release_list.cc
     proxy/proxy.cc
     proxy/proxy_session.cc
     vms/domain_monitor.cc
+    vms/old_mirrors.cc
     vms/pool_reader.cc
     vms/pool_vms.cc
     vms/vm_entry.cc
     vms/vm_list.cc
+    holder/allowance.cc
+    holder/copy_files.cc
+    holder/copy_set.cc
+    holder/host_follower.cc
+    holder/inventory.cc
+    holder/own_history.cc
+    holder/policy.cc
+    holder/query_socket.cc
+    holder/requests.cc
     health/change_tracker.cc
+    health/copy_checks.cc
     health/etcd_checks.cc
     health/host_checks.cc
     health/lock_checks.cc
+    health/peer_links.cc
     health/pool_checks.cc
     health/pool_snapshot.cc
   LINK vxs_client_query vxs_history)
@@ -70,6 +84,7 @@ vxs_library(vxs_replication_grpc
     grpc/client.cc
     grpc/endpoints.cc
     grpc/member_metrics.cc
+    grpc/peer_probe.cc
     grpc/tcp_listener.cc
     grpc/tls.cc
     grpc/tunnel.cc
@@ -78,11 +93,13 @@ vxs_protobuf_sources(vxs_replication_grpc GRPC grpc/etcd.proto grpc/tunnel.proto
 
 vxs_executable(vxenstored-replicate
   SOURCES
+    app/copy_service.cc
     app/daemon_watchdog.cc
     app/driver.cc
     app/exit_status.cc
     app/fence_command.cc
     app/pool_bootstrap.cc
+    app/pool_copies.cc
     app/pool_leadership.cc
     app/pool_status.cc
     app/pool_locks.cc
@@ -101,6 +118,7 @@ vxs_executable(vxenstored-replicate
     app/mirror_command.cc
     app/options.cc
     app/os.cc
+    app/records_command.cc
     app/serve_command.cc
     app/setup_command.cc
     app/status_file.cc

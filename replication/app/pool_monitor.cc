@@ -39,6 +39,13 @@ void publish_host_report(Etcd& etcd, PoolSnapshot& snapshot) {
   }
 }
 
+void publish_peer_report(Etcd& etcd, const PoolSnapshot& snapshot) {
+  if (!snapshot.contents || !snapshot.etcd) return;
+  const auto update = peer_report_update(snapshot.contents->peer_reports, snapshot.host,
+                                         {snapshot.time, snapshot.etcd->peer_links});
+  if (update) (void)etcd.commit(*update);  // The checks report a missing report.
+}
+
 /// Owns the file of daemon/client/pool_status.hh.
 class PoolStatusFile {
  public:
@@ -66,7 +73,7 @@ class PoolStatusFile {
 };
 
 void monitor_pool(const std::stop_token& stop, const Options& options, bool lists_vms,
-                  const std::string& socket) {
+                  const std::string& socket, const CopyService& copies) {
   PoolStatusFile file(client::pool_status_path(socket));
   file.write_no_result("vxenstored-replicate has only just started");
   ClientOptions client = options.etcd;
@@ -93,6 +100,8 @@ void monitor_pool(const std::stop_token& stop, const Options& options, bool list
     if (stop.stop_requested()) return;
     refresh_snapshot(**etcd, options, snapshot);
     publish_host_report(**etcd, snapshot);
+    publish_peer_report(**etcd, snapshot);
+    snapshot.copies = copies.survey();
     file.write(checker.check(snapshot, now()));
   }
 }
@@ -116,7 +125,8 @@ void refresh_snapshot(Etcd& etcd, const Options& options, PoolSnapshot& snapshot
   snapshot.contents = read_pool_contents(etcd);
 }
 
-PoolMonitor::PoolMonitor(const Options& options, bool lists_vms, const std::string& socket)
-    : thread_(monitor_pool, std::cref(options), lists_vms, socket) {}
+PoolMonitor::PoolMonitor(const Options& options, bool lists_vms, const std::string& socket,
+                         const CopyService& copies)
+    : thread_(monitor_pool, std::cref(options), lists_vms, socket, std::cref(copies)) {}
 
 }  // namespace vxs::replication

@@ -10,6 +10,7 @@
 #include "replication/app/commands.hh"
 #include "replication/app/pool_monitor.hh"
 #include "replication/app/stores.hh"
+#include "replication/health/host_checks.hh"
 #include "replication/health/pool_checks.hh"
 #include "store/base/json/json_line.hh"
 
@@ -18,13 +19,26 @@ namespace {
 
 constexpr const char* kRowFormat = "{:<20} {:<20} {:<11} {:>12} {:>5} {:>12} {:>6} {}";
 
+/// Does not wait for the hosts that are known to be down.
+void refresh_copies(Context& context, PoolSnapshot& snapshot) {
+  if (!snapshot.contents) return;
+  std::set<std::string> silent;
+  for (const Member& member : snapshot.contents->members) silent.insert(member.name);
+  for (const PoolStore& store : snapshot.contents->stores) {
+    if (store.is_reachable()) silent.erase(store.name);
+  }
+  snapshot.copies = survey_copies(context.etcd, context.options, silent);
+}
+
 /// Repeats the checks until they have enough evidence, which normally takes at most a few seconds.
 client::PoolStatus check_until_settled(Context& context, PoolSnapshot& snapshot) {
   snapshot.etcd = context.etcd.health();
   PoolChecker checker;
   for (const Time deadline = now() + std::chrono::seconds(20);;) {
     refresh_snapshot(context.etcd, context.options, snapshot);
-    client::PoolStatus status = checker.check(snapshot, now());
+    const Time read_at = now();
+    refresh_copies(context, snapshot);
+    client::PoolStatus status = checker.check(snapshot, read_at);
     if (checker.is_settled() || now() >= deadline) return status;
     std::this_thread::sleep_for(std::chrono::milliseconds(500));
   }
@@ -43,7 +57,7 @@ std::vector<PoolStore> status_rows(const PoolSnapshot& snapshot) {
   return stores;
 }
 
-void print_row(const PoolStore& store) {
+void print_row(const PoolStore& store, const PoolLocks& locks) {
   if (!store.leader) {
     fmt::print(kRowFormat, store.name, "?", "unreadable", "?", store.vms.size(), "?", "?", "?");
     return fmt::print("\n");
@@ -52,7 +66,10 @@ void print_row(const PoolStore& store) {
   const bool has_stopped =
       leader.state == LeaderKey::State::kStopped || leader.state == LeaderKey::State::kResigned;
   std::string_view state = state_name(leader.state);
-  if (!store.is_reachable() && !has_stopped) state = "unreachable";
+  if (!store.is_reachable() && !has_stopped) {
+    state = locks.awaited.contains(leader.host) ? "unknown" : "unreachable";
+    if (is_running_apart(locks, store)) state = "not joined";
+  }
   if (!store.error.empty()) state = "unreadable";
   const auto age = store.heartbeat_age();
   const auto& [version, xenstore_down_since] = store.xenstore;
@@ -65,11 +82,12 @@ void print_row(const PoolStore& store) {
   fmt::print("\n");
 }
 
-void print_status(const std::vector<PoolStore>& stores, const client::PoolStatus& status) {
+void print_status(const PoolSnapshot& snapshot, const client::PoolStatus& status) {
+  const std::vector<PoolStore> stores = status_rows(snapshot);
   if (!stores.empty()) {
     fmt::print(kRowFormat, "STORE", "HOST", "STATE", "LAST SEEN", "VMS", "SEQ", "TERM", "VERSION");
     fmt::print("\n");
-    std::ranges::for_each(stores, print_row);
+    for (const PoolStore& store : stores) print_row(store, snapshot.contents->locks);
     fmt::print("\n");
   }
   fmt::print("{}\n", status.summary());
@@ -79,8 +97,8 @@ void print_status(const std::vector<PoolStore>& stores, const client::PoolStatus
   }
 }
 
-void print_status_json(const std::vector<PoolStore>& stores, const client::PoolStatus& status) {
-  for (const PoolStore& store : stores)
+void print_status_json(const PoolSnapshot& snapshot, const client::PoolStatus& status) {
+  for (const PoolStore& store : status_rows(snapshot))
     fmt::print("{}", json_line("pool_store", store_json(store)));
   for (const auto& [kind, message, advice] : status.problems) {
     fmt::print("{}", json_line("pool_problem", {{"problem", kind.name},
@@ -94,10 +112,14 @@ void print_status_json(const std::vector<PoolStore>& stores, const client::PoolS
 
 int run(Context& context, const StatusOptions& options) {
   PoolSnapshot snapshot;
-  const client::PoolStatus status = check_until_settled(context, snapshot);
-  (options.json ? print_status_json : print_status)(status_rows(snapshot), status);
+  client::PoolStatus status = check_until_settled(context, snapshot);
+  for (client::PoolProblem& problem : status.problems) {
+    problem.message = with_config(context.options.config, problem.message);
+    problem.advice = with_config(context.options.config, problem.advice);
+  }
+  (options.json ? print_status_json : print_status)(snapshot, status);
   std::fflush(stdout);
-  if (!snapshot.contents) return report_error(kExitUnavailable, snapshot.contents.error());
+  if (!snapshot.contents) return context.report_error(kExitUnavailable, snapshot.contents.error());
   const auto is_info = [](const auto& problem) {
     return problem.kind.severity == client::Severity::kInfo;
   };

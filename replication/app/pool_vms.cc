@@ -1,5 +1,6 @@
 // `vxs pool vms` and `vxs pool watch`: list the VMs of all hosts.
 #include "replication/vms/pool_vms.hh"
+#include "replication/locks/lock_store.hh"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -33,6 +34,12 @@ Result<Hosts> read_hosts(Etcd& etcd, bool last_boot) {
   std::erase_if(hosts, [](const PoolStore& store) {
     return store.leader && !is_mirror(store.leader->state) && store.vms.empty();
   });
+  if (std::ranges::all_of(hosts, &PoolStore::is_reachable)) return hosts;
+  if (const auto view = read_lock_view(etcd, ""); view && view->epoch.number != 0) {
+    const auto awaited = view->epoch.awaited(view->observation.members);
+    for (PoolStore& host : hosts)
+      host.is_awaited = !host.is_reachable() && awaited.contains(host.name);
+  }
   return hosts;
 }
 
@@ -62,6 +69,7 @@ Json vm_json(const VmEntry& vm, const PoolStore& host, const OtherHosts& other_h
           {"start_time", parse_timestamp(vm.since) ? Json(vm.since) : Json()},
           {"duplicate_hosts", others == other_hosts.end() ? Json::array() : Json(others->second)},
           {"disks", vm.disks},
+          {"values", vm.name.empty() ? Json::object() : Json{{"name", vm.name}}},
           {"removed", false}};
 }
 
@@ -75,6 +83,7 @@ constexpr const char* kVmRowFormat = "{:<24} {:<36} {:<20} {:>5} {}{}\n";
 /// Returns the note at the end of each of the host's rows.
 std::string host_note(const PoolStore& host) {
   const std::int64_t age = host.heartbeat_age().value_or(0);
+  if (host.is_awaited) return "  host state unknown since etcd was restored";
   if (age > kUnreachableAfterSeconds) return "  host unreachable for " + format_age(age);
   if (!host.heartbeat_age()) return "  host state unknown";
   if (host.xenstore.unreachable_since.empty()) return {};
@@ -157,17 +166,23 @@ int print_vms(const Hosts& hosts, const VmsOptions& options) {
 
 int run(Context& context, const VmsOptions& options) {
   const auto hosts = read_hosts(context.etcd, options.last_boot);
-  if (!hosts) return report_error(kExitUnavailable, hosts.error());
+  if (!hosts) return context.report_error(kExitUnavailable, hosts.error());
   if (options.host.empty()) return print_vms(*hosts, options);
   const auto host = std::ranges::find(*hosts, options.host, &PoolStore::name);
   if (host == hosts->end()) {
-    return report_error(kExitRefused,
-                        not_found(fmt::format("host '{}' not found in etcd", options.host),
-                                  "run 'vxs pool' to list the hosts")
-                            .value());
+    return context.report_error(kExitRefused,
+                                not_found(fmt::format("host '{}' not found in etcd", options.host),
+                                          "run 'vxs pool' to list the hosts")
+                                    .value());
   }
   const int status = print_vms(*hosts, options);
-  if (const std::int64_t age = host->heartbeat_age().value_or(0); age > kUnreachableAfterSeconds) {
+  if (host->is_awaited) {
+    fmt::print(stderr,
+               "warning: {} has not joined again since etcd was restored, and may be running these "
+               "or other VMs\n",
+               host->name);
+  } else if (const std::int64_t age = host->heartbeat_age().value_or(0);
+             age > kUnreachableAfterSeconds) {
     fmt::print(stderr,
                "warning: {} has been unreachable for {}. Make sure it is powered off before you "
                "start its VMs on another host\n",
@@ -183,7 +198,7 @@ int run(Context& context, const WatchOptions& /*options*/) {
   bool was_available = true;
   do {
     auto latest = read_hosts(context.etcd, false);
-    if (!latest && was_available) report_error(kExitUnavailable, latest.error());
+    if (!latest && was_available) context.report_error(kExitUnavailable, latest.error());
     was_available = latest.has_value();
     if (latest) {
       hosts = *std::move(latest);

@@ -4,10 +4,12 @@
 
 #include <cassert>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "store/base/result.hh"
@@ -64,6 +66,7 @@ struct CommitResult {
   std::int64_t revision = 0;  ///< for kCommitted: the revision of the transaction
   std::string error{};        ///< for kUnknown: the error from etcd or the network
   std::uint64_t cluster = 0;  ///< for kCommitted: the ID of the cluster
+  int error_code = 0;         ///< for kUnknown: see Etcd
 };
 
 /// etcd's default limit on the operations in one transaction, and separately on its comparisons. A
@@ -74,9 +77,10 @@ inline constexpr std::size_t kMaxReadsPerBatch = kMaxOperations;
 /// A server of the etcd cluster, which need not be a host of the pool.
 struct EtcdMember {
   std::uint64_t id = 0;
-  std::string name{};               ///< empty until the member has started for the first time
-  std::vector<std::string> urls{};  ///< for clients; empty as long as `name` is
-  bool is_learner = false;          ///< a learner neither votes nor serves clients
+  std::string name{};                    ///< empty until the member has started for the first time
+  std::vector<std::string> urls{};       ///< for clients; empty as long as `name` is
+  bool is_learner = false;               ///< a learner neither votes nor serves clients
+  std::vector<std::string> peer_urls{};  ///< for the other members
   friend bool operator==(const EtcdMember&, const EtcdMember&) = default;
 };
 struct EtcdMembership {
@@ -98,15 +102,26 @@ struct EtcdMemberHealth {
   /// Whether its server has responded, even if only with an expired certificate.
   bool is_running = false;
 };
+/// Whether one member can connect to the peer port of another, by their IDs in that order.
+using PeerLinks = std::map<std::pair<std::uint64_t, std::uint64_t>, bool>;
 struct EtcdHealth {
   std::vector<EtcdMemberHealth> members{};
   std::vector<std::string> alarms{};  ///< "NOSPACE" or "CORRUPT", each at most once
   std::string alarms_error{};         ///< why the alarms are unknown; empty if they are known
   std::string endpoint_conflict{};    ///< why the endpoints are not one cluster; empty if they are
   std::string cache_error{};  ///< why the discovered endpoints are not saved; empty if they are
+  PeerLinks peer_links{};     ///< from the members on this machine to the others that are running
 };
 
-/// A connection to an etcd cluster. All calls block. Errors are messages for the user.
+/// The clusters that a host can reach.
+struct ClusterSurvey {
+  std::optional<Error> conflict{};         ///< set if there are several
+  std::vector<std::string> unused_urls{};  ///< one URL of each cluster that the client does not use
+};
+
+/// A connection to an etcd cluster. All calls block. Errors are messages for the user. The
+/// Error::code of a failed call is ECONNREFUSED, ETIMEDOUT, EHOSTDOWN (the member cannot serve),
+/// EACCES, ENOSPC (the database is full) or 0.
 class Etcd {
  public:
   virtual ~Etcd() = default;
@@ -128,6 +143,11 @@ class Etcd {
   /// Contacts every member, which can take seconds. Needs no quorum and no root role. Fails if no
   /// endpoint can be used.
   [[nodiscard]] virtual Result<EtcdHealth> health() = 0;
+  /// Compares the clusters at the endpoints and at `other_urls`, which serve no other call. Needs
+  /// no quorum. Waits for a silent server only once, for a second or so.
+  [[nodiscard]] virtual ClusterSurvey survey(const std::vector<std::string>& /*other_urls*/) {
+    return {};
+  }
 };
 
 /// Returns the smallest key that sorts after all keys starting with `prefix`.

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <chrono>
 #include <future>
 #include <set>
@@ -11,6 +12,7 @@
 #include "etcd.grpc.pb.h"
 #include "replication/grpc/endpoints.hh"
 #include "replication/grpc/member_metrics.hh"
+#include "replication/grpc/peer_probe.hh"
 #include "replication/grpc/tls.hh"
 
 namespace vxs::replication {
@@ -132,10 +134,11 @@ class Client final : public Etcd {
 
   CommitResult commit(const Transaction& transaction) override {
     const auto connection = endpoints_.select();
-    if (!connection) return {.error = connection.error().text()};
+    if (!connection)
+      return {.error = connection.error().text(), .error_code = connection.error().code};
     const auto response = call(*connection, &pb::KV::Stub::AsyncTxn, encode(transaction),
                                first_changed_key(transaction));
-    if (!response) return {.error = response.error().text()};
+    if (!response) return {.error = response.error().text(), .error_code = response.error().code};
     return {.outcome = response->succeeded() ? CommitResult::Outcome::kCommitted
                                              : CommitResult::Outcome::kGuardFailed,
             .revision = response->header().revision(),
@@ -171,10 +174,43 @@ class Client final : public Etcd {
       health.alarms_error = alarms.error().text();
     }
     for (auto& member : members) health.members.push_back(member.get());
+    std::vector<EtcdMember> running;
+    for (const EtcdMemberHealth& server : health.members) {
+      if (server.is_running) running.push_back(server.member);
+    }
+    health.peer_links = probe_peer_links(running, endpoints_.connect_wait());
     return health;
   }
 
+  ClusterSurvey survey(const std::vector<std::string>& other_urls) override {
+    watch_outsiders(other_urls);
+    const auto compare = [this](std::vector<ClusterView> views) {
+      if (outsiders_)
+        std::ranges::move(outsiders_->latest_views(endpoints_.patience()),
+                          std::back_inserter(views));
+      return compare_clusters(views, endpoints_.cluster());
+    };
+    ClusterSurvey result = compare(endpoints_.latest_views(endpoints_.patience()));
+    // One of the member lists may be a few seconds old.
+    if (result.conflict && result.conflict->kind == Error::Kind::kIo)
+      result = compare(endpoints_.survey());
+    return result;
+  }
+
  private:
+  /// Starts to probe those of `texts` that are not among the endpoints.
+  void watch_outsiders(const std::vector<std::string>& texts) {
+    std::vector<EtcdUrl> urls;
+    for (const std::string& text : texts) {
+      const auto url = parse_etcd_url(text, options_.insecure);
+      if (url && !endpoints_.contains(*url)) urls.push_back(*url);
+    }
+    if (urls == outsider_urls_) return;
+    outsider_urls_ = urls;
+    outsiders_.reset();
+    if (!urls.empty()) (void)outsiders_.emplace(options_, urls, queue_).latest_views({});
+  }
+
   /// `chosen` is the view of the cluster in use. See read_member_metrics() for the calling thread.
   [[nodiscard]] EtcdMemberHealth inspect(const EtcdMember& member, const ClusterView& chosen,
                                          const std::vector<ClusterView>& views) const {
@@ -226,17 +262,17 @@ class Client final : public Etcd {
       last_member_ = connection.view.member;
       return std::move(pending->response);
     }
-    std::string error = endpoints_.record_failure(status);
+    Error error = endpoints_.record_failure(status);
     if (status.error_message().find("space exceeded") != std::string::npos) {
-      return with_hint(io_error(std::move(error)), kNoSpaceHint);
+      return with_hint(io_error(std::move(error.message), ENOSPC), kNoSpaceHint);
     }
     if (status.error_code() == grpc::StatusCode::PERMISSION_DENIED) {
       return with_hint(
-          io_error(fmt::format("{} for {}", error, subject)),
+          io_error(fmt::format("{} for {}", error.message, subject), EACCES),
           "the etcd user is the certificate's common name: check cert and name in [replication], "
           "and that this host has been added to the pool ('vxs pool add')");
     }
-    return io_error(std::move(error));
+    return tl::unexpected(std::move(error));
   }
 
   /// Tries the endpoints in turn. Only for requests that change nothing.
@@ -256,7 +292,9 @@ class Client final : public Etcd {
   const ClientOptions options_;
   CallQueue queue_;
   Endpoints endpoints_;
-  std::uint64_t last_member_ = 0;  ///< the member that answered the last call, or 0
+  std::vector<EtcdUrl> outsider_urls_;
+  std::optional<Endpoints> outsiders_;  ///< only probed; unset if there are none
+  std::uint64_t last_member_ = 0;       ///< the member that answered the last call, or 0
 };
 
 }  // namespace

@@ -8,6 +8,10 @@ vxs_add_test(pool_guide
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_guide_test.py Guide
   RUNS vxenstored vxenstored-replicate vxs)
 
+vxs_add_test(pool_replace_ca
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_guide_test.py NewCa
+  RUNS vxenstored vxenstored-replicate vxs)
+
 # The hotplug script block-pool, and the wait for disk locks at boot.
 vxs_add_test(hotplug
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/hotplug_test.py
@@ -19,6 +23,19 @@ foreach(case Failover Absence Redaction Memory Restore RandomFaults)
     COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/ha_history_test.py ${case}
     RUNS simulated_host vxenstored-replicate)
 endforeach()
+
+
+# The copies of the hosts' histories.
+foreach(case dead_host absent_holder reinstallation size_limit membership memory faults)
+  vxs_add_test(pool_copies_${case}
+    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_copies_test.py Copies.test_${case}
+    RUNS simulated_host vxenstored-copy vxenstored-replicate)
+endforeach()
+
+# The disk locks with a hung file server, a hung daemon and a restored etcd.
+vxs_add_test(lock_faults
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/lock_faults_test.py
+  RUNS vxenstored vxenstored-replicate vxs)
 
 # Sets the system clock of one process back. vxs_preload_library() would define syscall() too.
 add_library(clock_step SHARED clock_step.cc)

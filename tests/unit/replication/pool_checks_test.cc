@@ -49,7 +49,7 @@ class PoolChecks : public testing::Test {
   VmEntry& run_vm(const std::string& host, const std::string& name = "web1",
                   std::int64_t age = kDay) {
     return store(host).vms.emplace_back(
-        VmEntry{"u", 1, format_timestamp(snapshot_.time - age), {{"name", name}}, {"d"}});
+        VmEntry{"u", 1, format_timestamp(snapshot_.time - age), name, {"d"}});
   }
   Holder& lock(const std::string& host, Holder::State state = Holder::State::kRunning) {
     auto& holders = pool_.locks.table.try_emplace("d", Holders()).first->second;
@@ -105,6 +105,27 @@ TEST_F(PoolChecks, HealthyPoolPassesOnlyOnceItsHeartbeatsHaveBeenSeen) {
   EXPECT_EQ(after(1), "");
   EXPECT_EQ(after(100), "");
   EXPECT_EQ(status_.summary(), "3 of 3 hosts up, 3 of 3 etcd members up, 1 disk lock");
+}
+
+TEST_F(PoolChecks, EachPeerLinkNeedsARecentSuccessfulProbe) {
+  for (std::uint64_t from = 0; from < 3; ++from) {
+    etcd_.members[from].member.id = from;
+    etcd_.members[from].is_running = true;
+    pool_.peer_reports[etcd_.members[from].member.name] = {
+        kStart, {{{from, (from + 1) % 3}, true}, {{from, (from + 2) % 3}, true}}};
+  }
+  EXPECT_EQ(after(2), "");
+  for (auto& [machine, report] : pool_.peer_reports) {
+    for (auto& [link, is_open] : report.links) {
+      is_open = false;
+      EXPECT_EQ(after(1), "etcd-degraded");
+      EXPECT_THAT(message(),
+                  HasSubstr(machine + " cannot connect to the peer port of etcd member " +
+                            etcd_.members[link.second].member.name));
+      is_open = true;
+    }
+  }
+  EXPECT_EQ(after(300), "etcd-peers-unchecked");
 }
 
 TEST_F(PoolChecks, TwoWritersAreReportedOnceAndThroughoutAnOutage) {
@@ -171,7 +192,7 @@ TEST_F(PoolChecks, CancelledMigrationIsFoundFromTheLockOrTheVmList) {
   pool_.locks.table.clear();
   EXPECT_EQ(after(1), "migration-unfinished");
   EXPECT_THAT(message(), HasSubstr("(dom1) on c is the receiver"));
-  store("c").vms[0].nodes["name"] = "web1--migratedaway";
+  store("c").vms[0].name = "web1--migratedaway";
   EXPECT_EQ(after(4), "migration-unfinished");
 }
 
