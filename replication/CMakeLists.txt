@@ -63,6 +63,7 @@ vxs_executable(vxenstored-copy
     copies/worker/copy.cc
     copies/worker/epoch_view.cc
     copies/worker/fetch.cc
+    copies/worker/ha.cc
     copies/worker/limits.cc
     copies/worker/main.cc
     copies/worker/manifest.cc

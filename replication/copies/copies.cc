@@ -42,7 +42,6 @@ std::vector<std::string> copy_arguments(const char* command, const CopyOptions& 
           "host=" + options.host,
           fmt::format("max-bytes={}", options.max_bytes),
           fmt::format("converges={:d}", options.converges),
-          fmt::format("keeps-records={:d}", options.keeps_records),
           fmt::format("turn-ms={}", options.turn.count()),
           fmt::format("updated-us={}", record.updated_us),
           fmt::format("current-us={}", record.current_us),
@@ -160,6 +159,10 @@ Result<CopyWorker> CopyWorker::maintain(const CopyOptions& options) {
 
 Result<CopyWorker> CopyWorker::search(const std::string& repository, const std::string& vm) {
   return start({"search", repository, "vm=" + vm}, {});
+}
+
+Result<CopyWorker> CopyWorker::describe(const std::string& repository) {
+  return start({"describe", repository}, {});
 }
 
 CopyWorker::~CopyWorker() {

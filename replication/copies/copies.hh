@@ -69,11 +69,9 @@ struct CopyOptions {
   std::string host{};           ///< For the repository's description.
   std::uint64_t max_bytes = 0;  ///< The allowance, including earlier copies; 0 means unlimited.
   /// For the HA store: discards the commits that the source does not have, instead of keeping an
-  /// earlier copy. A history that has nothing in common with the source is still kept.
+  /// earlier copy. A history that has nothing in common with the source, or has records where the
+  /// source has a gap, is still kept.
   bool converges = false;
-  /// Makes follow() fail, and change nothing, if the source is behind the copy or has a gap where
-  /// the copy has records.
-  bool keeps_records = false;
   /// follow() fetches the newest changes, and then older ones until this time is over. If work
   /// remains, it succeeds and check_copy() stays true. 0 means unlimited.
   std::chrono::milliseconds turn{3000};
@@ -108,6 +106,9 @@ class CopyWorker {
   /// UUID.
   [[nodiscard]] static Result<CopyWorker> search(const std::string& repository,
                                                  const std::string& vm);
+  /// Reads a history or a copy. finish() returns two numbers: the newest record, and the newest one
+  /// that is missing although it has neither expired nor been redacted.
+  [[nodiscard]] static Result<CopyWorker> describe(const std::string& repository);
 
   CopyWorker(CopyWorker&&) noexcept = default;
   CopyWorker& operator=(CopyWorker&&) noexcept = default;

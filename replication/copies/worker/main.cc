@@ -1,7 +1,7 @@
 // The worker that replication/copies/copies.cc starts. Its standard input is the socket to the
 // peer.
 //
-// usage: vxenstored-copy serve|follow|maintain|search REPOSITORY [KEY=VALUE...]
+// usage: vxenstored-copy serve|follow|maintain|search|describe REPOSITORY [KEY=VALUE...]
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -11,6 +11,7 @@
 #include "daemon/process/host_info.hh"
 #include "protocol/escape.hh"
 #include "replication/copies/worker/fetch.hh"
+#include "replication/copies/worker/ha.hh"
 #include "replication/copies/worker/server.hh"
 #include "store/base/text.hh"
 #include "store/history/reader/vm.hh"
@@ -26,7 +27,7 @@ Result<void> follow_source(Copy& copy, const Workplace& place, const Fields& arg
   Manifest manifest = VXS_TRY(channel.receive().and_then(Manifest::parse));
   Source source(channel, std::move(manifest), place.scratch);
   const FollowPolicy policy{arguments.number("converges") != 0,
-                            arguments.number("keeps-records") != 0,
+
                             parse_rules(arguments.lines("redact"))};
   return fetch(copy, source, policy, std::chrono::milliseconds(arguments.number("turn-ms")));
 }
@@ -53,6 +54,13 @@ Result<void> run_command(std::string_view command, const Workplace& place, const
                          Channel& channel, Log& log) {
   if (command == "serve") return serve(place, arguments, channel);
   if (command == "search") return search_copy(place.repository, trim(arguments.lines("vm")), log);
+  if (command == "describe") return describe_history(place.repository, log);
+  if (command == "maintain" && arguments.number("converges") != 0) {
+    // The values must be deleted even if this fails.
+    const auto started =
+        start_redacted_epoch(place.repository, parse_rules(arguments.lines("redact")));
+    if (!started) log.push_back(started.error().text());
+  }
   const auto env = make_posix_env();
   Copy copy(*env, place.repository, log);
   VXS_TRY(copy.open(arguments.word("host")));
@@ -72,7 +80,7 @@ Result<void> run_command(std::string_view command, const Workplace& place, const
 
 int run_worker(const std::vector<std::string>& words) {
   if (words.size() < 2 || (words[0] != "serve" && words[0] != "follow" && words[0] != "maintain" &&
-                           words[0] != "search")) {
+                           words[0] != "search" && words[0] != "describe")) {
     std::fputs("vxenstored-copy is an internal program of vxenstored-replicate\n", stderr);
     return 2;
   }

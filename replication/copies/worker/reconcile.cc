@@ -62,6 +62,7 @@ class Reconciler {
     const bool is_behind =
         !is_decisive_ && (manifest_.head.seq < copy_.record().seq || manifest_.epochs.empty() ||
                           manifest_.epochs.back().number < newest_number(copy_.progress().sizes));
+    if (policy_.converges && would_lose_records()) VXS_TRY(copy_.keep_as_earlier());
     if (is_related) VXS_TRY(apply_deletions());
     if (has_conflict) VXS_TRY(resolve_conflict(is_related));
     VXS_TRY(take_lists());
@@ -84,15 +85,19 @@ class Reconciler {
   Result<void> check_policy() {
     if (!std::ranges::includes(manifest_.rules, policy_.required_rules))
       return rejected("the source has not applied a redaction yet");
-    if (!policy_.keeps_records || copy_.epochs().empty()) return {};
-    const Seq newest = copy_.epochs().back().end.seq;
-    const auto loses_records = [&](const MissingPeriod& gap) {
-      return !removes_epochs(gap.cause) && gap.first <= newest &&
-             gap.last > copy_.epochs().front().start.seq && std::ranges::count(missing_, gap) == 0;
-    };
-    if (manifest_.head.seq < newest || std::ranges::any_of(manifest_.missing, loses_records))
-      return rejected("the source lacks records that the copy has");
     return {};
+  }
+
+  /// Returns true if the source has a new gap or damage where the copy has records.
+  [[nodiscard]] bool would_lose_records() const {
+    return std::ranges::any_of(manifest_.missing, [this](const MissingPeriod& period) {
+      const auto overlaps = [&period](const Epoch& epoch) {
+        return period.first <= epoch.end.seq && period.last > epoch.start.seq;
+      };
+      return (!removes_epochs(period.cause) || period.cause == LossCause::kDamage) &&
+             std::ranges::count(missing_, period) == 0 &&
+             std::ranges::any_of(copy_.epochs(), overlaps);
+    });
   }
 
   /// An HA leader continues its copy, even if that is incomplete.

@@ -10,7 +10,6 @@ namespace vxs::store::copies {
 /// The policies of replication::CopyOptions.
 struct FollowPolicy {
   bool converges = false;
-  bool keeps_records = false;
   Rules required_rules{};
 };
 

@@ -30,7 +30,6 @@ Result<void> drive(const std::string& copy, std::map<std::string, std::string> v
                       .run_directory = values["run"],
                       .max_bytes = static_cast<std::uint64_t>(number("max_bytes")),
                       .converges = number("converges") != 0,
-                      .keeps_records = number("keeps_records") != 0,
                       .turn = std::chrono::milliseconds(number("turn"))};
   if (values.contains("redact")) options.redact = {values["redact"]};
   const std::string source = values["source"];
