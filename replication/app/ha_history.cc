@@ -286,11 +286,11 @@ class HistorySharer {
     is_hurried_ = !grant.may_write;
     if (grant.may_write) {
       copy_.set_written(notice.seq, view_.seq, view_.leased_at);
-      if (now() - term_.published_at >= kHaPublishInterval) {
+      if (now() - term_.published_at >= kHaPublishInterval || !has_caught_up()) {
         term_.published_at = now();
         grant.awaited_seq = view_.seq;
+        describe();
       }
-      describe();
       admit_followers(notice);
       confirm_commands(notice);
     } else {

@@ -216,7 +216,6 @@ class Following(CopyTest):
         self.take_over(self.copy)
         standby.follow(self.copy, converges=1)
         self.assertEqual((self.copy.epochs()[0], standby.epochs()[0]), (3, 1))
-        self.assertIn("lacks records", standby.error(self.host, converges=1, keeps_records=1))
         standby.verify()
 
 

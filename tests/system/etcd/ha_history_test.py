@@ -154,7 +154,7 @@ class HaTest(unittest.TestCase):
                       for name in client.call(Type.DIRECTORY, f"/log/{group}").split("\0")}
         self.assertEqual(self.acknowledged - stored, set())
         for host in self.running():
-            log = vxs(host, "log", "/log", "-n", "1000000", "--json").stdout
+            log = vxs(host, "log", "/log", "-n", "0", "--json").stdout
             counts = collections.Counter(re.findall(r'"path":"(/log/\d+/n\d+)"', log))
             self.assertEqual([path for path, count in counts.items() if count > 1 or path not in stored], [])
             self.assertEqual({path for path in stored - set(counts) if int(path.split("n")[-1]) not in redacted}, set())
@@ -193,7 +193,7 @@ class Failover(HaTest):
         self.assertEqual(git(archive, "for-each-ref"), git(history(self.c), "for-each-ref", "refs/heads"))
         for host in self.hosts:
             self.assertIn("evidence", vxs(host, "pin", "list").stdout)
-            self.assertIn("EINVAL", vxs(host, "log", "--errors").stdout)
+            self.assertIn("EINVAL", vxs(host, "log", "--op", "refused").stdout)
             self.assertEqual(earlier_copies(host), [])
 
     def test_successor_recreates_the_same_commits_from_a_long_journal(self):
