@@ -26,6 +26,11 @@ Seq journal_start(const store::Journal& journal) {
   return high;
 }
 
+bool needs_oldest_segment(const store::Journal& journal, Seq copy) {
+  const auto oldest = journal.find_segment(journal_start(journal) + 1);
+  return oldest && copy < oldest->info.last_seq;
+}
+
 }  // namespace
 
 SharedHistory::SharedHistory(Descriptor socket, const config::Config& config, EventLoop& loop,
@@ -67,7 +72,7 @@ void SharedHistory::release_records() {
   for (auto copy = grant_.copies.lower_bound(journal_start(journal_)); copy != grant_.copies.end();
        ++copy) {
     journal_.history_done(std::min(*copy, written));
-    if (journal_.bytes() <= max_bytes) return;
+    if (journal_.bytes() <= max_bytes || !needs_oldest_segment(journal_, *copy)) return;
   }
   journal_.history_done(written);
 }

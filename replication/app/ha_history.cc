@@ -394,9 +394,9 @@ class HistorySharer {
       const bool is_active = now() - advanced_at_[member.name] < kHaCopyIdleAfter ||
                              (report.seq != 0 && report.last_missing < own_.last_missing);
       if (!is_within(report.seq, is_active ? kMaxRecordsForCopy : kMaxRecordsForIdleCopy)) continue;
+      grant.copies.insert(report.seq);
       // A copy that is behind the journal could otherwise stay behind it for ever.
-      grant.copies.insert(is_active ? std::max(report.seq, daemon_.notice->journal_start)
-                                    : report.seq);
+      if (is_active && report.seq < daemon_.notice->journal_start) grant.has_unknown_copy = true;
     }
   }
 

@@ -3,6 +3,7 @@
 import collections
 import contextlib
 import itertools
+import json
 import os
 import random
 import re
@@ -11,6 +12,7 @@ import signal
 import threading
 import unittest
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from aged_store import copy_aged_store
@@ -50,6 +52,8 @@ class HaTest(unittest.TestCase):
     def setUp(self):
         self.pool = self.enterContext(SimulatedPool())
         self.a, self.b, self.c = self.hosts = [self.pool.add(f"host-{name}", aged=False, start=False) for name in "abc"]
+        for host in self.hosts:
+            host.config_text = lambda text=host.config_text: 'journal-max-size = "16MiB"\n' + text()
         self.numbers, self.acknowledged = itertools.count(), set()
 
     def tearDown(self):
@@ -105,13 +109,22 @@ class HaTest(unittest.TestCase):
                        else self.try_write(client), "a write succeeds")
 
     def flood(self, host, mebibytes):
-        """The daemon writes a checkpoint every 16 MiB, and needs only the last two itself."""
+        """The journal keeps up to 8 MiB for copies."""
         with host.ha_client() as client:
             for number in range(mebibytes * 4):
                 transaction = int(client.call(Type.TRANSACTION_START))
                 for node in range(66):
                     client.call(Type.WRITE, f"/bulk/{node}", f"{number:4000}", transaction=transaction, check=False)
                 client.call(Type.TRANSACTION_END, "T", transaction=transaction, check=False)
+
+    def flood_records(self, host):
+        """Causes three checkpoints, of which the daemon itself needs only two."""
+        def work(_):
+            with host.ha_client() as client:
+                for number in range(650):
+                    client.call(Type.WRITE, "/heartbeat", number, check=False)
+        with ThreadPoolExecutor(40) as executor:
+            list(executor.map(work, range(40)))
 
     @contextlib.contextmanager
     def load(self):
@@ -155,14 +168,14 @@ class HaTest(unittest.TestCase):
         self.assertEqual(self.acknowledged - stored, set())
         for host in self.running():
             log = vxs(host, "log", "/log", "-n", "0", "--json").stdout
-            counts = collections.Counter(re.findall(r'"path":"(/log/\d+/n\d+)"', log))
+            counts = collections.Counter(path for line in log.splitlines()
+                                         for path in json.loads(line).get("paths", []) if "/n" in path)
             self.assertEqual([path for path, count in counts.items() if count > 1 or path not in stored], [])
             self.assertEqual({path for path in stored - set(counts) if int(path.split("n")[-1]) not in redacted}, set())
             self.assertEqual(self.gaps(host), "")
             run("git", "--git-dir", history(host), "fsck", "--connectivity-only")
-            if history(host).is_relative_to(host.ha_state):
-                self.assertEqual(vxs(host, "read", "/aged/day", "--at", "60d").stdout, "120\n")
-                self.assertEqual(vxs(host, "read", "/aged/day", "--at", "aged").stdout, "35\n")
+            self.assertEqual(vxs(host, "read", "/aged/day", "--at", "60d").stdout, "120\n")
+            self.assertEqual(vxs(host, "read", "/aged/day", "--at", "aged").stdout, "35\n")
 
 
 class Failover(HaTest):
@@ -191,6 +204,7 @@ class Failover(HaTest):
         self.check_history()
         push()
         self.assertEqual(git(archive, "for-each-ref"), git(history(self.c), "for-each-ref", "refs/heads"))
+        self.assertRegex(vxs(self.b, "log", "/mark").stderr, "the copy of the HA store is .* old")
         for host in self.hosts:
             self.assertIn("evidence", vxs(host, "pin", "list").stdout)
             self.assertIn("EINVAL", vxs(host, "log", "--op", "refused").stdout)
@@ -198,16 +212,17 @@ class Failover(HaTest):
 
     def test_successor_recreates_the_same_commits_from_a_long_journal(self):
         self.start_aged(self.b)
+        wait_until(lambda: "seq 0" not in self.pool.etcdctl("get", "/vxs/store/ha/copy/host-b").stdout, "it reports")
         self.b.stop("serve")
         self.write(self.a)
         self.converge()
         commit = git(history(self.a), "rev-parse", "main")
-        self.flood(self.a, 40)
+        self.flood_records(self.a)
         self.converge()
         self.a.cut_power()
         self.start(self.b)
         self.check_history()
-        self.assertIn(commit, git(history(self.b), "rev-list", "-1000", "main"))
+        self.assertIn(commit, git(history(self.b), "rev-list", "main"))
 
     def test_failover_does_not_postpone_expiry(self):
         self.b.configure(max_age="30d")
@@ -236,12 +251,12 @@ class Absence(HaTest):
         self.b.stop("serve")
         self.write(self.a, "/only-on-a", "swordfish")
         self.write(self.a, "/only-on-a", "")
-        self.flood(self.a, 72)
+        self.flood(self.a, 12)
         self.converge()
         self.a.stop("serve")
         self.start(self.b)
         self.converge()
-        self.flood(self.b, 72)
+        self.flood(self.b, 12)
         self.converge()
         self.start(self.a)
         self.converge()
@@ -271,17 +286,17 @@ class Redaction(HaTest):
     def test_member_that_was_away_leads_without_the_values(self):
         self.a.configure(redact=["/configured"])
         self.start_aged(self.b, self.c)
-        self.write(self.a, "/secret", "swordfish-copied")
+        self.write(self.a, "/leak", "swordfish-copied")
         self.converge()
         self.c.cut_power()
-        self.write(self.a, "/secret", "swordfish-in-journal")
+        self.write(self.a, "/leak", "swordfish-in-journal")
         self.write(self.a, "/configured", "swordfish-configured")
-        vxs(self.a, "redact", "--yes", "/secret")
+        vxs(self.a, "redact", "--yes", "/leak")
         self.a.cut_power()
         self.b.cut_power()
         self.assertTrue(holds(self.c, "swordfish"))
         self.start(self.c)
-        self.write(self.c, "/secret", "swordfish-new")
+        self.write(self.c, "/leak", "swordfish-new")
         self.converge()
         self.assertFalse(holds(self.c, "swordfish"))
         self.start(self.a, self.b)
@@ -297,24 +312,26 @@ class Memory(HaTest):
         self.write(self.a)
         self.start(self.b, self.c)
         self.converge(self.a, self.b)
+        self.assertIn("/mark", vxs(self.b, "log").stdout)
         wait_until(lambda: "on host-c is stale: host-a keeps its history in memory" in " ".join(
             self.a.replicate("pool", "status", check=False).stdout.split()), "the stale copy is reported")
         self.a.cut_power()
         self.converge(self.b)
         self.assertEqual(self.leader(), self.b)  # It has the better copy.
+        self.assertIn("/mark", vxs(self.b, "log").stdout)
         self.assertEqual([pack for host in self.hosts for pack in host.ha_state.rglob("*.pack")], [])
 
 
 class Restore(HaTest):
     def test_history_and_rules_survive_a_return_to_a_backup(self):
         self.start_aged(self.b, self.c)
-        self.write(self.a, "/secret", "swordfish")
+        self.write(self.a, "/leak", "swordfish")
         data, backup = self.pool.dir / "data", self.pool.dir / "backup"
         self.pool.stop_etcd()
         shutil.copytree(data, backup)
         self.pool.start_etcd()
         self.converge()
-        vxs(self.leader(), "redact", "--yes", "/secret")
+        vxs(self.leader(), "redact", "--yes", "/leak")
         self.write(self.a, "/lost", "after-the-backup")
         self.converge()
         for host in self.hosts:
@@ -343,7 +360,7 @@ class RandomFaults(HaTest):
         for step in range(int(os.environ.get("VXS_SIZE", quick_or_full(1, 2)))):
             with self.load():
                 if step % 2:
-                    self.redact(f"/secret/{step}")
+                    self.redact(f"/leak/{step}")
                     redacted = range(next(self.numbers))
                 for fault in self.random.choices([self.kill, self.restart, self.pause, self.transfer], k=4):
                     host = self.random.choice([self.leader(), self.leader(), *self.hosts])
