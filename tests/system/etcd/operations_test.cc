@@ -203,7 +203,7 @@ TEST(HaStatus, ReportsRoleTermLagAndMissingLeader) {
   EXPECT_THAT(metrics, HasSubstr("\nvxenstored_replication_term{store=\"ha\"} 1\n"));
   EXPECT_THAT(metrics, HasSubstr("\nvxenstored_replication_lag_seconds{store=\"ha\"} "));
   EXPECT_THAT(metrics, Not(HasSubstr("resident_memory"))) << "the daemon is on another host";
-  await_vxs(b, "log", "history may be stale.*run this command on a\n");
+  await_vxs(b, "log", "note: the copy of the HA store is .* old");
   EXPECT_EQ(await_vxs(a, "log", "/a").err, "");
 
   a.partition();
@@ -213,7 +213,7 @@ TEST(HaStatus, ReportsRoleTermLagAndMissingLeader) {
     EXPECT_EQ(status.exit_code, 1);
     EXPECT_THAT(status.out, Not(ContainsRegex("did not reply|restart xen")));
     await_vxs(*host, "metrics", "problem=\"ha-no-leader\",store=\"ha\". 1");
-    await_vxs(*host, "log", "history may be stale.*no leader");
+    await_vxs(*host, "log", "history may be stale.*no leader|the copy of the HA store is .* old");
   }
 
   b.replicator().signal(SIGTERM);

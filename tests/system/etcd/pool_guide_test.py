@@ -182,7 +182,7 @@ class Guide(PoolTest):
             self.assertIn(f'\nvxenstored_ha_is_leader{{store="ha"}} {is_leader}\n', metrics)
         for command in ("vxs --state-dir /var/lib/vxenstored-ha log /service", f"{HA_SOCKET} vxs log /service"):
             self.assertRegex(leader.check(command), r"(?s)\A(?!.*stale).*/service/web/primary")
-            self.assertRegex(standby.run(command).stdout, f"may be stale.*run this command on {name}")
+            standby.wait_for(command, "(?s)note: the copy of the HA store is .*/service/web/primary")
 
 
 class NewCa(PoolTest):
