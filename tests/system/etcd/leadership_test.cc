@@ -334,7 +334,7 @@ TEST_F(Leadership, AcceptedLossReachesWatchersAndTheFormerLeadersHistory) {
   hosts_["a"]->start();
   ASSERT_TRUE(eventually([&] { return pool({"transfer", "a"}).exit_code == 0; }));
   // An earlier write could become part of the gap commit.
-  ASSERT_TRUE(logs_eventually("a", "as a single gap commit"));
+  ASSERT_TRUE(history_has("gap: "));
   ASSERT_TRUE(call(support::kWrite, support::zstrings({"/after"})));
   EXPECT_TRUE(history_has("/after"));
   const std::string repository = hosts_["a"]->state_dir() + "/history.git";
