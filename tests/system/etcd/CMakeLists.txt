@@ -18,9 +18,10 @@ vxs_add_test(hotplug
   RUNS vxenstored-replicate)
 
 # The history of the HA store across failovers.
-foreach(case Failover Absence Redaction Memory Restore RandomFaults)
+foreach(case pins long_journal expiry new_member no_longer_reaches was_away in_memory backup
+    clients_record)
   vxs_add_test(ha_history_${case}
-    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/ha_history_test.py ${case}
+    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/ha_history_test.py -k ${case}
     RUNS simulated_host vxenstored-replicate)
 endforeach()
 

@@ -35,7 +35,7 @@ def git(repository, *arguments):
 
 
 def vxs(host, *arguments, check=True):
-    return run(BUILD / "tools/vxs", "--config", host.dir / "config", "--state-dir", host.ha_state, *arguments,
+    return run(BUILD / "tools/vxs", "--config", host.dir / "config", *arguments,
                check=check, env=ENVIRONMENT | {"XENSTORED_PATH": host.ha_run / "socket"})
 
 
