@@ -42,6 +42,7 @@ vxs_library(vxs_client
   SOURCES
     client/copies.cc
     client/forwarding.cc
+    client/history_sharing.cc
     client/lists.cc
     client/pool_status.cc
     client/status.cc
@@ -167,6 +168,7 @@ vxs_library(vxs_daemon
     history/history_process.cc
     history/history_program.cc
     history/history_storage.cc
+    history/shared_history.cc
     checkpoint/checkpoint_scheduler.cc
     checkpoint/checkpointer.cc
     files/instance_files.cc

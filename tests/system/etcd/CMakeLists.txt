@@ -35,6 +35,14 @@ foreach(part Migrations Clocks Hosts)
     RUNS simulated_host vxenstored-copy vxenstored-replicate vxs)
 endforeach()
 
+# The history of the HA store across failovers.
+foreach(case pins long_journal expiry new_member no_longer_reaches was_away in_memory backup
+    clients_record)
+  vxs_add_test(ha_history_${case}
+    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/ha_history_test.py -k ${case}
+    RUNS simulated_host vxenstored-replicate)
+endforeach()
+
 # The copies of the hosts' histories.
 foreach(case dead_host absent_holder reinstallation size_limit membership hung_transfer memory faults)
   vxs_add_test(pool_copies_${case}
