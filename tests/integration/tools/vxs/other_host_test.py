@@ -13,7 +13,8 @@ from pathlib import Path
 from aged_store import copy_aged_store
 from simulated_host import BUILD, SimulatedHost, run
 
-RECORDINGS = Path(__file__).parents[3] / "recordings/vxenstored"
+SOURCE = Path(__file__).resolve().parents[4]
+RECORDINGS = SOURCE / "tests/recordings/vxenstored"
 
 
 class OtherHostTest(unittest.TestCase):
@@ -25,7 +26,8 @@ class OtherHostTest(unittest.TestCase):
         cls.host.start_vm("local-vm")
         cls.host.sync()
         cls.copies, cls.config = cls.host.dir / "copies", cls.host.dir / "pool.toml"
-        cls.config.write_text(f"[replication]\netcd = ['http://127.0.0.1:1']\nname = 'here'\ncopies-dir = '{cls.copies}'\n")
+        cls.config.write_text(f"[replication]\netcd = ['http://127.0.0.1:1']\nname = 'here'\n"
+                              f"copies-dir = '{cls.copies}'\n")
         for name in ("hvm", "life-cycle"):
             run("git", "init", "--bare", "--object-format=sha1", "--initial-branch=main", cls.copies / f"{name}.git")
             run("sh", "-c", 'xzcat "$0" | git --git-dir "$1" fast-import', RECORDINGS / f"{name}.fast-export.xz",
@@ -64,12 +66,22 @@ class OtherHostTest(unittest.TestCase):
             self.assertIn("cannot use --host", self.vxs(f"--host hvm {command}").stderr)
 
     def test_names(self):
-        self.assertEqual(self.vxs("--host here read /aged/day", VXS_REPOSITORY="/absent").stdout, "180\n")
+        self.assertEqual(self.vxs("--host here read dom1:name", VXS_REPOSITORY="/absent").stdout, "local-vm\n")
         self.assertEqual(self.vxs("--host here quota").returncode, 0)
         for name in ("typo", "../copies/hvm", "hvm~1"):
             self.assertEqual(self.vxs(f"--host {name} log").returncode, 3)
-        alone = run(BUILD / "tools/vxs", "--config=/dev/null", "--host=hvm", "log", check=False, env=self.host.environment)
+        alone = run(BUILD / "tools/vxs", "--config=/dev/null", "--host=hvm", "log", check=False,
+                    env=self.host.environment)
         self.assertIn("not in a pool", alone.stderr)
+
+    def test_completion_offers_the_hosts(self):
+        wrapper = self.host.dir / "vxs"
+        wrapper.write_text(f'#!/bin/sh\nexec "{BUILD}/tools/vxs" --config "{self.config}" "$@"\n')
+        wrapper.chmod(0o755)
+        for words, expected in (("--host h", "hvm\n"), ("--host hvm bla", "blame\n"), ("--host hvm why l", "")):
+            result = run("bash", SOURCE / "tools/vxs/completion/vxs", "vxs", *words.split(),
+                         env=self.host.environment | {"PATH": f"{self.host.dir}:/usr/bin:/bin"})
+            self.assertEqual(result.stdout, expected)
 
     def test_suggested_commands_keep_the_host(self):
         command = re.search(r"'vxs --config \S+ (--host life-cycle why .*?)'", self.vxs("--host life-cycle why").stdout)
@@ -77,8 +89,8 @@ class OtherHostTest(unittest.TestCase):
 
     def test_why_finds_recorded_migrations(self):
         self.assertRegex(self.vxs("why vm80").stdout, r"(?s)started on hvm as dom1.*migrated from hvm to hvm as dom2")
-        failed = self.vxs("why vm40").stdout
-        self.assertRegex(failed, r"(?s)^vm40 \(dom\d+\) on life-cycle.*failed to migrate in on life-cycle")
+        failed = self.vxs("why vm40").stdout  # It was renamed later.
+        self.assertRegex(failed, r"(?s)^vm41 \(dom3\) on life-cycle.*as dom3.*failed to migrate in on .*shut down on")
         self.assertNotIn("migrated", failed)
 
     def test_why_names_a_damaged_copy_and_still_answers(self):
