@@ -55,7 +55,11 @@ class Pool : public testing::Test {
   }
   // Returns a key with term 0 if the store does not exist.
   replication::LeaderKey leader_key(const std::string& store = "host-a") {
-    const auto page = etcd_.connect_with_retries()->read(replication::leader_request(store));
+    Result<replication::Page> page;
+    EXPECT_TRUE(eventually([&] {  // etcd may be restarting
+      page = etcd_.connect()->read(replication::leader_request(store));
+      return page.has_value();
+    }));
     return replication::parse_leader_reply(store, page.value())
         .value()
         .value_or(replication::LeaderKey());
