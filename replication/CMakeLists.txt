@@ -8,6 +8,7 @@ vxs_library(vxs_replication
     journal/journal_restorer.cc
     leader/bootstrap.cc
     leader/ha_keys.cc
+    leader/history_reports.cc
     leader/journal_upload.cc
     leader/key_poller.cc
     leader/leader.cc
@@ -61,6 +62,7 @@ vxs_executable(vxenstored-copy
     copies/worker/copy.cc
     copies/worker/epoch_view.cc
     copies/worker/fetch.cc
+    copies/worker/ha.cc
     copies/worker/limits.cc
     copies/worker/main.cc
     copies/worker/manifest.cc
@@ -104,7 +106,9 @@ vxs_executable(vxenstored-replicate
     app/pool_monitor.cc
     app/pool_vms.cc
     app/forwarder.cc
+    app/ha_copy.cc
     app/ha_directories.cc
+    app/ha_history.cc
     app/leader_marker.cc
     app/lease_socket.cc
     app/lineage_file.cc

@@ -42,6 +42,7 @@ class PoolHost(SimulatedHost):
         self.copies, self.ha_state, self.ha_run = self.state / "copies", self.dir / "ha", self.dir / "ha-run"
         self.replication = {"name": name, "etcd": [pool.url], **pool.credentials(name)}
         self.ha_store = {"run-dir": self.ha_run, "state-dir": self.ha_state, "ttl": "3s"}
+        self.options = ["--config", self.dir / "config"]  # --host excludes --state-dir
         self.state.mkdir()
         self.configure()
 
@@ -150,7 +151,7 @@ class SimulatedPool(contextlib.ExitStack):
                  self.url, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster",
                  f"default={peer}", "--client-cert-auth", "--trusted-ca-file", files["ca"], "--cert-file",
                  files["cert"], "--key-file", files["key"], "--enable-grpc-gateway=false", "--unsafe-no-fsync",
-                 "--quota-backend-bytes", str(256 << 20)],
+                 "--quota-backend-bytes", str(256 << 20), "--auto-compaction-retention=5m"],
                 env=ENVIRONMENT | {"ETCD_UNSUPPORTED_ARCH": "arm64"}, stdout=log, stderr=log)
         wait_until(lambda: self.etcdctl("get", "/", check=False).returncode == 0, "etcd serves")
 
