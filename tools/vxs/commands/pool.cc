@@ -73,6 +73,7 @@ Command pool_command() {
       "  status               Show the hosts, the HA store and any problems\n"
       "  vms [PATTERN]        List VMs and the hosts they run on\n"
       "  watch                Print all VMs, then each change, as JSON lines\n"
+      "  copies               List or manage the copies of the histories\n"
       "\nManage the disk locks:\n"
       "  locks                List the disk locks\n"
       "  release HOST         Release the disk locks of a host\n"
