@@ -8,7 +8,7 @@
 
 #include "replication/copies/worker/channel.hh"
 #include "store/history/format/age_clock.hh"
-#include "store/history/format/list_text.hh"
+#include "store/history/format/missing_periods.hh"
 #include "store/history/format/newest_seq.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"

@@ -5,7 +5,6 @@
 
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
-#include "store/history/format/list_text.hh"
 #include "store/history/git/repository_files.hh"
 
 namespace vxs::store {

@@ -99,6 +99,10 @@ struct Epoch {
   }
 };
 
+/// The text of a list. The result of parse_epochs() is empty if any line is invalid.
+[[nodiscard]] std::string format_epochs(std::span<const Epoch> epochs);
+[[nodiscard]] std::vector<Epoch> parse_epochs(std::string_view text);
+
 /// Returns the epochs, oldest first. The last one is the current epoch. The result is empty if the
 /// repository has no valid list, like a clone. Error: kIo.
 [[nodiscard]] Result<std::vector<Epoch>> read_epochs(RepositoryFiles& files);

@@ -8,7 +8,6 @@
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
-#include "store/history/format/list_text.hh"
 #include "store/history/git/repository_files.hh"
 
 namespace vxs::store {

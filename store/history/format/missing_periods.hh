@@ -49,4 +49,10 @@ void add_missing_period(std::vector<MissingPeriod>& periods, MissingPeriod perio
 [[nodiscard]] Result<void> record_missing_periods(RepositoryFiles& files,
                                                   std::span<const MissingPeriod> added);
 
+[[nodiscard]] std::string format_missing_periods(std::span<const MissingPeriod> periods);
+[[nodiscard]] std::vector<MissingPeriod> parse_missing_periods(std::string_view text);
+/// Durably replaces the file, unless it is unchanged. Error: kIo.
+[[nodiscard]] Result<void> write_missing_periods(RepositoryFiles& files,
+                                                 std::span<const MissingPeriod> periods);
+
 }  // namespace vxs::store

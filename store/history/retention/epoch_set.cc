@@ -10,7 +10,6 @@
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/damage_report.hh"
-#include "store/history/format/list_text.hh"
 #include "store/history/format/trailer.hh"
 #include "store/history/git/pack_file.hh"
 #include "store/history/git/tree_copy.hh"
