@@ -195,10 +195,10 @@ TEST(XenopsdIdentity, VmListHasOneEntryWithTheVmsOwnUuid) {
   xenopsd.start(kWeb);
   xenopsd.next_domid = 1;  // Domids wrap around.
   setenv("XENSTORED_PATH", host.socket().c_str(), 1);
-  replication::DomainMonitor monitor({"name"});
+  replication::DomainMonitor monitor;
   replication::VmList list("a", "boot");
   list.load({});
-  (void)list.next();
+  (void)list.next({});
 
   // Waits until the monitor reports `count` domains, and the list has only the VM in `domid`.
   std::map<std::string, std::string> etcd;
@@ -210,7 +210,7 @@ TEST(XenopsdIdentity, VmListHasOneEntryWithTheVmsOwnUuid) {
       const auto domains = monitor.take_update();
       if (!domains) return false;
       list.update(*domains, "t");
-      const replication::Batch batch = list.next();
+      const replication::Batch batch = list.next({});
       for (const std::string& key : batch.deleted_prefixes) etcd.erase(key);
       for (const auto& put : batch.puts) etcd[put.key] = put.value;
       return domains->size() == count && etcd == expected;
