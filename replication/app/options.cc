@@ -11,6 +11,7 @@
 #include "daemon/config/file.hh"
 #include "daemon/config/options.hh"
 #include "daemon/config/salvage.hh"
+#include "daemon/process/host_info.hh"
 #include "replication/pool/members.hh"
 #include "replication/vms/vm_entry.hh"
 #include "store/base/cli11/cli11.hh"
@@ -39,12 +40,6 @@ auto check_range(std::uint64_t min, std::uint64_t max) {
     if (value && *value >= min && *value <= max) return std::string();
     return fmt::format("invalid value '{}': expected an integer from {} to {}", text, min, max);
   };
-}
-
-std::string host_name() {
-  std::array<char, 65> name{};
-  (void)gethostname(name.data(), name.size() - 1);
-  return name.data();
 }
 
 /// The variables that CLI11 parses into. Only the options of the selected subcommand are returned.
@@ -579,7 +574,7 @@ Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv)
   app.require_subcommand(1);
   app.fallthrough();
   ParsedArgs parsed;
-  parsed.options.name = host_name();
+  parsed.options.name = daemon::host_name();
   add_common(app, parsed);
   add_mirror(app, parsed);
   add_serve(app, parsed);

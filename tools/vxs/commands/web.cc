@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "daemon/config/runtime_directory.hh"
+#include "daemon/process/host_info.hh"
 #include "store/history/format/message_parts.hh"
 #include "store/history/git/commit_object.hh"
 #include "tools/vxs/commands/commands.hh"
@@ -86,7 +87,7 @@ void print_instructions(Context& context, const Location& location, const web::L
   const std::string ssh =
       fmt::format("ssh -CN -L {}:{} {}@{}", port,
                   listener.port == 0 ? listener.path : fmt::format("localhost:{}", port),
-                  user == nullptr ? "root" : user->pw_name, local_hostname());
+                  user == nullptr ? "root" : user->pw_name, daemon::host_name());
   if (context.json()) {
     context.out.write(json_line("web", {{"url", url}, {"ssh_command", ssh}}));
   } else {

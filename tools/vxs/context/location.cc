@@ -1,10 +1,8 @@
 #include "tools/vxs/context/location.hh"
 
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cstdlib>
 #include <deque>
 #include <filesystem>
@@ -19,6 +17,7 @@
 #include "daemon/config/runtime_directory.hh"
 #include "daemon/config/salvage.hh"
 #include "daemon/config/settings.hh"
+#include "daemon/process/host_info.hh"
 #include "store/base/env.hh"
 #include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
@@ -55,7 +54,7 @@ Result<void> check_daemon_is_local(const std::string& socket) {
 
 /// Reads the settings that only the replicator validates.
 void read_pool_settings(const config::ConfigFiles& files, Location& location) {
-  location.host_name = local_hostname();
+  location.host_name = daemon::host_name();
   const auto assignments = config::list_assignments(files);
   if (!assignments) return;
   for (const config::Assignment& entry : *assignments) {
@@ -131,12 +130,6 @@ Result<void> check_plain_files(const std::string& repository) {
 }
 
 }  // namespace
-
-std::string local_hostname() {
-  std::array<char, 256> name{};
-  ::gethostname(name.data(), name.size() - 1);
-  return name.data();
-}
 
 Source::Source(const CommonOptions& common, const Needs& needs)
     : Source(common, needs.modifies ? InvalidFiles::kReject : InvalidFiles::kWarn,
