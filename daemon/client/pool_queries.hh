@@ -5,9 +5,11 @@
 
 namespace vxs::client {
 
-/// A query changes nothing, and runs despite an invalid configuration file.
+/// A query changes nothing, and runs despite an invalid configuration file. The replicator excludes
+/// the options with which `copies` makes changes.
 [[nodiscard]] constexpr bool is_pool_query(std::string_view name) noexcept {
-  return name == "status" || name == "vms" || name == "watch" || name == "locks";
+  return name == "status" || name == "vms" || name == "watch" || name == "locks" ||
+         name == "copies";
 }
 
 /// The commands of vxs-pool-setup(8).

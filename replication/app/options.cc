@@ -439,7 +439,12 @@ bool is_pool_query(const CLI::App& app) {
   const CLI::App& command = *app.get_subcommands().front();
   if (command.get_name() != "pool") return false;
   const auto selected = command.get_subcommands();
-  return selected.empty() || client::is_pool_query(selected.front()->get_name());
+  if (selected.empty()) return true;
+  const CLI::App& query = *selected.front();
+  if (query.get_name() == "copies" &&
+      query.count("--enable") + query.count("--holders") + query.count("--delete") != 0)
+    return false;
+  return client::is_pool_query(query.get_name());
 }
 
 /// Reads and applies the configuration files. REQUIRES: `app` has parsed the command line.
