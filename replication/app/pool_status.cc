@@ -57,24 +57,37 @@ std::vector<PoolStore> status_rows(const PoolSnapshot& snapshot) {
   return stores;
 }
 
+std::string_view displayed_state(const PoolStore& store, const PoolLocks& locks) {
+  if (!store.leader || !store.error.empty()) return "unreadable";
+  const LeaderKey& leader = *store.leader;
+  if (store.is_reachable() || leader.state == LeaderKey::State::kStopped ||
+      leader.state == LeaderKey::State::kResigned)
+    return state_name(leader.state);
+  if (is_running_apart(locks, store)) return "not joined";
+  return locks.awaited.contains(leader.host) ? "unknown" : "unreachable";
+}
+
+/// A pool without copies is not a problem, because the administrator may want only its locks.
+std::string copies_notice(const PoolSnapshot& snapshot, const std::string& config) {
+  if (!snapshot.contents || !snapshot.copies || snapshot.copies->policy.is_enabled) return {};
+  return with_config(
+      config,
+      fmt::format(
+          "The hosts' histories are not copied, so that of a failed host is unavailable. "
+          "To keep copies, run 'vxs pool copies {}'.",
+          snapshot.copies->policy.etcd_machines.empty() ? "--holders NAME..." : "--enable"));
+}
+
 void print_row(const PoolStore& store, const PoolLocks& locks) {
   if (!store.leader) {
     fmt::print(kRowFormat, store.name, "?", "unreadable", "?", store.vms.size(), "?", "?", "?");
     return fmt::print("\n");
   }
   const LeaderKey& leader = *store.leader;
-  const bool has_stopped =
-      leader.state == LeaderKey::State::kStopped || leader.state == LeaderKey::State::kResigned;
-  std::string_view state = state_name(leader.state);
-  if (!store.is_reachable() && !has_stopped) {
-    state = locks.awaited.contains(leader.host) ? "unknown" : "unreachable";
-    if (is_running_apart(locks, store)) state = "not joined";
-  }
-  if (!store.error.empty()) state = "unreadable";
   const auto age = store.heartbeat_age();
   const auto& [version, xenstore_down_since] = store.xenstore;
-  fmt::print(kRowFormat, store.name, leader.host, state, age ? format_age(*age) + " ago" : "?",
-             store.vms.size(), leader.seq, leader.term,
+  fmt::print(kRowFormat, store.name, leader.host, displayed_state(store, locks),
+             age ? format_age(*age) + " ago" : "?", store.vms.size(), leader.seq, leader.term,
              version.empty() ? "-" : protocol::escaped(version.substr(0, 64)));
   if (!xenstore_down_since.empty())
     fmt::print("  Xenstore unreachable since {}",
@@ -82,7 +95,8 @@ void print_row(const PoolStore& store, const PoolLocks& locks) {
   fmt::print("\n");
 }
 
-void print_status(const PoolSnapshot& snapshot, const client::PoolStatus& status) {
+void print_status(const PoolSnapshot& snapshot, const client::PoolStatus& status,
+                  const std::string& notice) {
   const std::vector<PoolStore> stores = status_rows(snapshot);
   if (!stores.empty()) {
     fmt::print(kRowFormat, "STORE", "HOST", "STATE", "LAST SEEN", "VMS", "SEQ", "TERM", "VERSION");
@@ -95,18 +109,24 @@ void print_status(const PoolSnapshot& snapshot, const client::PoolStatus& status
   for (const auto& [kind, message, advice] : status.problems) {
     fmt::print("\n! {}: {}\n  {}\n", to_string(kind.severity), message, advice);
   }
+  if (!notice.empty()) fmt::print("\n{}\n", notice);
 }
 
-void print_status_json(const PoolSnapshot& snapshot, const client::PoolStatus& status) {
-  for (const PoolStore& store : status_rows(snapshot))
-    fmt::print("{}", json_line("pool_store", store_json(store)));
+void print_status_json(const PoolSnapshot& snapshot, const client::PoolStatus& status,
+                       const std::string& notice) {
+  for (const PoolStore& store : status_rows(snapshot)) {
+    Json json = store_json(store);
+    json["state_text"] = displayed_state(store, snapshot.contents->locks);
+    fmt::print("{}", json_line("pool_store", json));
+  }
   for (const auto& [kind, message, advice] : status.problems) {
     fmt::print("{}", json_line("pool_problem", {{"problem", kind.name},
                                                 {"severity", to_string(kind.severity)},
                                                 {"message", message},
                                                 {"advice", advice}}));
   }
-  fmt::print("{}", json_line("pool_summary", {{"message", status.summary()}}));
+  fmt::print("{}", json_line("pool_summary",
+                             {{"message", status.summary()}, {"notice", or_null(notice)}}));
 }
 
 }  // namespace
@@ -118,7 +138,8 @@ int run(Context& context, const StatusOptions& options) {
     problem.message = with_config(context.options.config, problem.message);
     problem.advice = with_config(context.options.config, problem.advice);
   }
-  (options.json ? print_status_json : print_status)(snapshot, status);
+  (options.json ? print_status_json : print_status)(
+      snapshot, status, copies_notice(snapshot, context.options.config));
   std::fflush(stdout);
   if (!snapshot.contents) return context.report_error(kExitUnavailable, snapshot.contents.error());
   const auto is_info = [](const auto& problem) {

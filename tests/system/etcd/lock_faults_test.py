@@ -53,6 +53,7 @@ class LockFaults(PoolTest):
         a.check("systemctl disable --now vxenstored-etcd; vxs pool restore --local")
         status = a.wait_for("vxs pool status", "host-b is running").stdout
         self.assertNotRegex(status + a.run("vxs pool vms --host host-b").stdout, "no heartbeat|b .*unreachable")
+        a.wait_for("vxs pool status --json", '"state_text":"not joined"')
         a.refuses("vxs pool release host-b --already-fenced", "sending heartbeats.*vxs pool join")
         self.join(a, "host-b")
         a.refuses(lock(1), "in use by vm1 on host-b")

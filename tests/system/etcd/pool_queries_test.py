@@ -156,10 +156,12 @@ class Hosts(PoolTest):
         Vm(b, "web1")
         Vm(a, "secret").migrate(private)
         self.expect(a, "--host b log", 3, "pool copies --enable")
+        self.assertRegex(vxs(a, "pool").text, "not copied.* pool copies --enable")
         self.expect(a, "why web1", 5, "could not search b.*pool copies --enable.*the VM list shows this VM on b")
 
         self.pool.administer("copies", "--enable")
         catch_up(a, b)
+        self.assertNotIn("not copied", vxs(a, "pool").text)
         self.expect(a, "--host typo log", 3, "typo.*hint:")
         self.expect(a, "--host private log", 3, "share-history")
         self.expect(a, "why secret", 5, "migrated away from a.*could not search private.*shows this VM on private")

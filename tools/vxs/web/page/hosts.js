@@ -16,8 +16,7 @@ const Table = ({ title, columns, children }) => html`
 `;
 
 function StoreRow({ row }) {
-  const isSilent =
-    !row.host_reachable && !['stopped', 'resigned', 'unreadable'].includes(row.state);
+  const isSilent = row.state_text !== row.state;
   const downSince = row.xenstore_unreachable_since;
   return html`
     <tr class=${classes((isSilent || row.error) && 'bad')}>
@@ -29,7 +28,7 @@ function StoreRow({ row }) {
         }
       </td>
       <td>
-        <b>${isSilent ? 'unreachable' : row.state}</b>${' '}
+        <b>${row.state_text}</b>${' '}
         <small>
           ${row.error ?? (downSince && `Xenstore unreachable since ${formatMoment(downSince)}`)}
         </small>
@@ -53,6 +52,7 @@ function PoolStatus() {
         <p class="note">${summary.message}. ${problems.length === 0 && 'No problems found.'}</p>
       `
     }
+    ${summary?.notice && html`<p class="note">${summary.notice}</p>`}
     ${problems.map((problem) => html`<${Problem} ...${problem} />`)}
     ${
       stores.length === 0
