@@ -31,6 +31,12 @@ Result<std::uint64_t> read_etcd_growth(const ClientOptions& options) {
   return quota + kEtcdLogBytes;
 }
 
+bool has_earlier_history(const CopySurvey& survey, const std::string& host) {
+  return std::ranges::any_of(survey.inventories, [&](const auto& holder) {
+    return holder.second && holder.second->contains(host) && holder.second->at(host).earlier != 0;
+  });
+}
+
 }  // namespace
 
 CopyService::CopyService(const Options& options, const config::Config& config)
@@ -106,7 +112,9 @@ Result<void> CopyService::read_policy() {
   }
   tunnels_->set_members(policy->machines);
   if (policy->is_holder(options_.name)) {
-    for (const std::string& host : known_hosts()) copies_.add(host);
+    for (const std::string& host : known_hosts()) {
+      if (host != options_.name) copies_.add(host);
+    }
   }
   const Member* const self = find_member(policy->machines, options_.name);
   if (self == nullptr || self->address.empty()) return {};
@@ -249,18 +257,26 @@ Result<void> CopyService::answer_queries() {
 Result<std::string> CopyService::answer(client::CopyPacket request, const std::string& argument,
                                         const QueryProgress& progress) {
   const CopyPolicy policy = VXS_TRY(get(&State::policy));
-  if (request == client::CopyPacket::kHosts) return fmt::to_string(fmt::join(known_hosts(), "\n"));
+  const CopySurvey survey = get(&State::survey);
+  const bool was_reinstalled = has_earlier_history(survey, options_.name);
+  if (request == client::CopyPacket::kHosts) {
+    std::set<std::string> hosts = known_hosts();
+    if (was_reinstalled) hosts.insert(options_.name + "~1");
+    return fmt::to_string(fmt::join(hosts, "\n"));
+  }
   if (policy.holders.empty()) return no_holders_error();
   if (request == client::CopyPacket::kFetch) {
     if (const auto hosts = known_hosts(); !hosts.contains(argument)) {
       return not_found("it is not a member, and no reachable holder has a copy",
                        fmt::format("the known hosts are {}", fmt::join(hosts, ", ")));
     }
+    if (argument == options_.name && !was_reinstalled)
+      return not_found("no reachable holder has an earlier history of this host",
+                       "see 'vxs pool copies'");
     VXS_TRY(copies_.request(argument, progress));
     return "";
   }
   if (policy.is_holder(options_.name)) return search_copies(argument);
-  const CopySurvey survey = get(&State::survey);
   for (const Member& holder : policy.holders) {
     const auto last = survey.inventories.find(holder.name);
     if (last != survey.inventories.end() && !last->second) continue;

@@ -31,7 +31,7 @@ void CopySet::set_plan(CopyPlan plan) {
 
 void CopySet::add(const std::string& host) {
   const std::scoped_lock lock(mutex_);
-  if (host == context_.name || !is_valid_name(host) || copies_.size() >= kMaxFollowedHosts) return;
+  if (!is_valid_name(host) || copies_.size() >= kMaxFollowedHosts) return;
   Copy& copy = copies_[host];
   if (copy.thread.joinable()) return;
   try {
@@ -80,6 +80,7 @@ Inventory CopySet::inventory() const {
   const Clock::time_point time = Clock::now();
   Inventory inventory;
   for (const auto& [host, copy] : copies_) {
+    if (host == context_.name) continue;
     CopyEntry& entry = inventory[host] = copy.entry;
     if (copy.is_in_memory)
       entry = {.offer = {.sharing = entry.offer.sharing}, .generation = entry.generation};

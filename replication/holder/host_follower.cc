@@ -28,12 +28,17 @@ std::vector<std::pair<Member, CopyEntry>> copies_elsewhere(const CopySurvey& sur
   return copies;
 }
 
+/// A host copies its own history only on demand, to obtain those from before its reinstallation.
+bool must_hold(const CopyPlan& plan, const std::string& self, const std::string& host) {
+  return host != self && plan.policy && plan.policy->is_holder(self);
+}
+
 }  // namespace
 
 Result<void> HostFollower::run_round(const CopyPlan& plan,
                                      std::optional<Clock::time_point> used_at) {
   has_more_ = false;
-  const bool is_holder = plan.policy && plan.policy->is_holder(context_.name);
+  const bool is_holder = must_hold(plan, context_.name, host_);
   const Clock::duration unused = Clock::now() - used_at.value_or(started_at_);
   const bool is_in_use = used_at && unused < kUnusedInMemory;
   is_in_memory_ =
@@ -109,7 +114,7 @@ Result<void> HostFollower::delete_older_than(CopyGeneration generation) {
 
 Result<void> HostFollower::delete_unused(const CopyPlan& plan, Clock::duration unused) {
   if (unused >= kUnusedInMemory) VXS_TRY(delete_copy(context_.paths.copy(host_, true)));
-  if (unused < kUnusedOnDisk || !plan.policy || plan.policy->is_holder(context_.name)) return {};
+  if (unused < kUnusedOnDisk || !plan.policy || must_hold(plan, context_.name, host_)) return {};
   // This may be a former holder, with the last copy of a dead host.
   for (const auto& [holder, copy] : copies_elsewhere(plan.survey, host_, context_.name)) {
     if (copy.is_complete && (!copy.is_stale || copy.seq >= entry().seq))
@@ -128,7 +133,7 @@ Result<void> HostFollower::follow_host(const CopyPlan& plan, bool is_in_use) {
       VXS_TRY(read_text_reply(context_.open(member, std::string(kOfferRequest), stop_))
                   .and_then(parse_offer));
   sharing_ = offer.sharing;
-  const bool is_holder = plan.policy->is_holder(context_.name);
+  const bool is_holder = must_hold(plan, context_.name, host_);
   if ((sharing_ == Sharing::kOptedOut || sharing_ == Sharing::kInMemory) &&
       (has_directory(false) || (is_holder && generation_ == 0))) {
     // The new generation reaches the holders that are away, even if the host dies first.

@@ -190,8 +190,10 @@ class Hosts(PoolTest):
         self.expect(a, "--host b log -n 1", 0, "--host b~1 selects its previous history")
         self.expect(a, "--host b~1 read /aged/day --at aged", 0, "^35 .*b replaced this history")
         self.expect(a, "--host b~2 log", 3, "the oldest is --host b~1")
-        self.expect(b, "--host b~1 log", 3, "on another member")
-        self.expect(a, "why web1", 5, r"^web1 \(dom1\) on b~1 was last seen running")
+        for host in (a, b):
+            self.expect(host, "why web1", 5, r"^web1 \(dom1\) on b~1 was last seen running")
+        self.expect(b, "--host b~1 read /aged/day --at aged", 0, "^35 ")
+        self.expect(a, "--host a~1 log", 3, "no reachable holder has an earlier history")
 
 
 if __name__ == "__main__":

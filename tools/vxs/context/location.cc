@@ -168,11 +168,6 @@ Result<void> Source::request_copy() {
     return invalid("cannot use --host with the HA store: it has one history for all hosts",
                    "omit --host, or run 'unset XENSTORED_PATH'");
   }
-  if (common_.host.starts_with(own.host_name + '~')) {
-    return with_hint(
-        io_error("cannot read an earlier history of this host: a host has no copy of its own"),
-        "run the command on another member");
-  }
   auto copy = HistoryCopy::request({own.socket, own.copies_dir}, common_.host);
   if (!copy && !own.is_in_pool) {
     return with_hint(

@@ -85,13 +85,16 @@ class PoolSearcher {
     // Every host has a dom0 of the same name.
     if (!result_.stays.empty() && result_.stays.front().vm().domid == 0) return std::move(result_);
     list_hosts();
-    const auto held = paths_.hosts();
+    auto held = paths_.hosts();
+    if (unread_.erase(own_earlier_name()) != 0) held.push_back(own_name_);
     obtain({held.begin(), held.end()});
     VXS_TRY(search_histories());
     VXS_TRY(ask_holders());
     if (revision_.empty() && !is_located() && may_be_elsewhere()) {
       // The VM list is more recent than a holder's copies, and includes hosts that share nothing.
-      const Names listed = hosts_listing_vm(pool_command, names_);
+      Names listed = hosts_listing_vm(pool_command, names_);
+      if (!result_.unseen.contains(own_name_)) listed.erase(own_name_);
+      requested_.insert(own_name_);
       obtain(listed);
       VXS_TRY(search_histories());
       VXS_TRY(ask_holders());
@@ -105,13 +108,13 @@ class PoolSearcher {
     for (const std::string& host : unread_) {
       if (!holder_error_.empty()) result_.unseen[host] = holder_error_;
     }
-    if (result_.stays.empty() && !result_.is_listed_elsewhere)
-      result_.notes.emplace_back(
-          "if this host has been reinstalled, search from another member too");
     return std::move(result_);
   }
 
  private:
+  /// The service lists this name if this host has been reinstalled.
+  [[nodiscard]] std::string own_earlier_name() const { return own_name_ + "~1"; }
+
   [[nodiscard]] bool is_located() const {
     return std::ranges::any_of(
         result_.stays, [](const Stay& stay) { return stay.holds_vm() && !stay.is_stale(); });
@@ -149,7 +152,7 @@ class PoolSearcher {
     std::map<std::string, std::future<Result<client::HostCopy>>> replies;
     Names held;
     for (const std::string& host : hosts) {
-      if (host == own_name_ || !requested_.insert(host).second) continue;
+      if (!requested_.insert(host).second) continue;
       unread_.erase(host);
       if (!paths_.find(host).empty()) held.insert(host);
       replies[host] =
@@ -174,11 +177,14 @@ class PoolSearcher {
 
   void add_copy(const std::string& host, const Result<client::HostCopy>& found) {
     if (!found || found->directory.empty()) {
-      result_.unseen[host] = found ? "the history has not arrived yet" : found.error().text();
+      result_.unseen[host == own_name_ ? own_earlier_name() : host] =
+          found ? "the history has not arrived yet" : found.error().text();
       return;
     }
     const HistoryCopy copy = HistoryCopy::read(paths_.in_memory(), host, *found);
-    result_.copies.emplace(host, copy);
+    if (host != own_name_) result_.copies.emplace(host, copy);
+    if (host == own_name_ && !copy.record.is_complete && copy.earlier(paths_).empty())
+      result_.unseen[own_earlier_name()] = "the history has not arrived yet";
     for (const HistoryCopy& earlier : copy.earlier(paths_))
       result_.copies.emplace(earlier.host, earlier);
   }
