@@ -29,7 +29,7 @@ vxs_add_test(hotplug
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/hotplug_test.py
   RUNS vxenstored-replicate)
 
-foreach(part Migrations Clocks Hosts)
+foreach(part Migrations Clocks Stale Hosts)
   vxs_add_test(pool_queries.${part}
     COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_queries_test.py ${part}
     RUNS simulated_host vxenstored-copy vxenstored-replicate vxs)

@@ -111,6 +111,7 @@ class Migrations(PoolTest):
         for host in (a, c):
             self.expect(host, "why web1", 1, story)
             self.expect(host, f"why {idle.uuid}", 5, r"^idle \(dom1\) on b was last seen running(?!.*destroyed)")
+        self.expect(a, "why idle --at 1s", 5, "was last seen running")
         self.pool.remove("b")
         self.expect(a, "why web1", 1, story)
         self.pool.stop_etcd()
@@ -144,6 +145,25 @@ class Clocks(PoolTest):
                           objects(a, "diagnosis", "--host", "b", "why", "starting")],
                          [(before[0]["as_of_time"], before[0]["verdict"], True)])
         self.expect(a, "--host b log -n 1", 0, "the copy of b is 5.* h old")
+
+
+class Stale(PoolTest):
+    def test_vm_that_started_after_the_end_of_a_copy(self):
+        a, b = self.pool.add("a"), self.pool.add("b", runs_etcd=False)
+        self.pool.administer("copies", "--enable")
+        Vm(a, "moved").destroy()
+        Vm(b, "restarted").destroy()
+        catch_up(a, b)
+        self.pool.etcdctl("put", "/vxs/pool/member/b", "address=192.0.2.1")
+        self.expect(a, "--host b log -n 1", 0, "out of reach")
+        for name in ("moved", "restarted"):
+            Vm(b, name)
+            self.expect(a, f"why {name}", 5, "the VM list shows this VM on b")
+
+        with open(a.dir / "config", "a") as config:
+            config.write("misspelt = 1\n")
+        self.expect(a, "pool copies", 0, "b a stale")
+        self.expect(a, "pool copies --delete b", 2, "misspelt")
 
 
 class Hosts(PoolTest):

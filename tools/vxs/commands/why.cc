@@ -143,7 +143,9 @@ Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
         VXS_TRY(select_devices(diagnosis, fmt::format("{}", fmt::join(options.device, " "))));
     diagnosis.restrict_to(devices);
   }
-  if (options.at.empty()) account_for_silence(context, diagnosis, !found_on.empty());
+  if (const auto& copy = context.source.copy();
+      options.at.empty() || (copy && copy->age_us && investigator.now_us() >= copy->end_us()))
+    account_for_silence(context, diagnosis, !found_on.empty());
   SpanMedians medians;
   if (context.json() ? !diagnosis.operations.empty() : may_have_slow_span(diagnosis))
     medians = VXS_TRY(investigator.span_medians(&instance));

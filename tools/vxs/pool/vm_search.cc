@@ -99,10 +99,16 @@ class PoolSearcher {
       VXS_TRY(search_histories());
       VXS_TRY(ask_holders());
       for (const std::string& host : listed) {
-        if (std::ranges::count(result_.stays, host, &Stay::host) != 0) continue;
+        // The VM may have been started again after the end of a stale copy.
+        const auto explains_entry = [&host](const Stay& stay) {
+          return stay.host == host && (!stay.vm().ended_at || !stay.is_stale());
+        };
+        if (std::ranges::any_of(result_.stays, explains_entry)) continue;
         result_.is_listed_elsewhere = true;
         result_.notes.push_back(
-            fmt::format("the VM list shows this VM on {}; run this command there", host));
+            fmt::format("the VM list shows this VM on {}, where it may be running; if that host is "
+                        "up, run this command there",
+                        host));
       }
     }
     for (const std::string& host : unread_) {
@@ -122,7 +128,11 @@ class PoolSearcher {
 
   [[nodiscard]] bool may_be_elsewhere() const {
     const auto has_left = [](const Stay& stay) { return stay.vm().migrated_out_at.has_value(); };
-    return !unread_.empty() || !result_.unseen.empty() || !result_.notes.empty() ||
+    const auto is_behind = [](const auto& entry) {
+      return entry.second.is_stale() && !entry.second.is_earlier();
+    };
+    return std::ranges::any_of(result_.copies, is_behind) || !unread_.empty() ||
+           !result_.unseen.empty() || !result_.notes.empty() ||
            std::ranges::all_of(result_.stays, has_left);
   }
 
