@@ -1,9 +1,13 @@
-// Classifies the subcommands of `vxs pool`, for vxs and the replicator.
+// The properties of the subcommands of `vxs pool` that both vxs and the replicator need.
 #pragma once
 
 #include <string_view>
 
 namespace vxs::client {
+
+/// `release` writes one value for each lock, with the field " uuid=UUID ". Each overwrites the
+/// previous one, so only the history grows.
+inline constexpr const char* kReleaseNode = "/tool/vxenstored/forced-release";
 
 /// A query changes nothing, and runs despite an invalid configuration file. The replicator excludes
 /// the options with which `copies` makes changes.

@@ -7,6 +7,7 @@
 #include <array>
 #include <ctime>
 
+#include "daemon/client/pool_queries.hh"
 #include "daemon/client/query/queries.hh"
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
@@ -25,8 +26,6 @@ namespace vxs::replication {
 namespace {
 
 constexpr const char* kLockRow = "{:<20} {:<16} {:<8} {:<16} {}\n";
-/// Each record overwrites the previous one, so only the history grows.
-constexpr const char* kReleaseNode = "/tool/vxenstored/forced-release";
 constexpr const char* kFenceByHand =
     "power the host off, and then repeat this command with --already-fenced";
 
@@ -123,7 +122,7 @@ Result<void> record_release(const Options& options, const std::string& host, con
   const std::string author = fmt::format("fenced={} by={}@{} time={}", fencing, login_name(),
                                          options.name, format_timestamp(std::time(nullptr)));
   for (const std::string& subject : subjects) {
-    VXS_TRY(client::write_node(daemon.socket_path, kReleaseNode,
+    VXS_TRY(client::write_node(daemon.socket_path, client::kReleaseNode,
                                fmt::format("host={} {} {}", host, subject, author)));
   }
   const client::Status status = VXS_TRY(client::query_daemon_status(daemon.socket_path));

@@ -105,6 +105,11 @@ class Migrations(PoolTest):
         self.expect(a, "why nothing", 5, "searched 3 other hosts.*cannot find VM")
         self.expect(a, "--host a why web1", 0, r"^web1--migratedaway \(dom1\) migrated out")
 
+        for number in (1, 2):
+            (disk := b.dir / f"disks/web{number}").parent.mkdir(exist_ok=True)
+            disk.touch()
+            b.replicate("lock", "attach", disk, "--device", number, "--domid", web.guest.domid, "--vm", "web1",
+                        "--uuid", web.uuid)
         b.cut_power()
         story = (r"^web1 \(dom\d+\) on b .*vif0.* started on a as dom1 .* migrated from a to b .* on b: "
                  r".*mapping shared.* b has been silent or out of reach since 2")
@@ -112,6 +117,10 @@ class Migrations(PoolTest):
             self.expect(host, "why web1", 1, story)
             self.expect(host, f"why {idle.uuid}", 5, r"^idle \(dom1\) on b was last seen running(?!.*destroyed)")
         self.expect(a, "why idle --at 1s", 5, "was last seen running")
+        c.replicate("pool", "release", "b", "--already-fenced")
+        for host in (a, c):
+            self.expect(host, "why web1", 1, "released by force: host=b vm=web1 disk=name-web1 .*@c .*name-web2")
+        self.assertNotIn("by force", vxs(a, "why", "idle").text)
         self.pool.remove("b")
         self.expect(a, "why web1", 1, story)
         self.pool.stop_etcd()

@@ -10,9 +10,12 @@
 #include <set>
 #include <thread>
 
+#include "daemon/client/pool_queries.hh"
 #include "store/base/memory_file.hh"
 #include "store/base/subprocess.hh"
 #include "store/base/text.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/tree_view.hh"
 #include "store/xen/uuid.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/replicator_program.hh"
@@ -26,6 +29,7 @@ using Names = std::set<std::string>;
 
 constexpr std::size_t kMaxStaysPerHost = 12;
 constexpr std::size_t kMaxVmNames = 8;
+constexpr std::size_t kMaxReleasesRead = 1000, kMaxReleasesShown = 4;  ///< Per host.
 /// Limits the histories that one reply of a holder causes to be fetched.
 constexpr std::size_t kMaxNewCopies = 8;
 /// The wait for a reply without which there is still an answer, and the wait for a first fetch.
@@ -65,6 +69,36 @@ Names hosts_listing_vm(std::vector<std::string> pool_command, const Names& names
       hosts.insert(field("host"));
   }
   return hosts;
+}
+
+/// Returns the newest records of `vxs pool release` in a history that concern one of `stays`.
+Result<Names> read_releases(const std::string& directory, const std::vector<Stay>& stays) {
+  const auto repository =
+      VXS_TRY(reader::Repository::open(directory, reader::Repository::Index::kTrusted));
+  const auto head = VXS_TRY(repository.main_head());
+  reader::LogFilter filter;
+  filter.path = client::kReleaseNode;
+  std::vector<store::ObjectId> trees;
+  const auto collect = [&trees](const reader::HistoryCommit& commit) {
+    trees.push_back(commit.tree);
+    return trees.size() < kMaxReleasesRead;
+  };
+  VXS_TRY(reader::walk_log(repository, head, filter, collect));
+  Names records;
+  for (const store::ObjectId& id : trees) {
+    const reader::TreeView tree(repository, id);
+    const auto node = VXS_TRY(tree.find(filter.path));
+    if (!node) continue;
+    const std::string record = VXS_TRY(tree.value(*node));
+    // The VM's name precedes the field, and may imitate it.
+    std::string_view rest = std::string_view(record).substr(record.rfind(" uuid=") + 1);
+    if (!consume_prefix(rest, "uuid=")) continue;
+    const std::string_view uuid = consume_until(rest, ' ');
+    if (std::ranges::any_of(stays, [&](const Stay& stay) { return stay.vm().uuid == uuid; }))
+      records.insert(record);
+    if (records.size() == kMaxReleasesShown) break;
+  }
+  return records;
 }
 
 class PoolSearcher {
@@ -114,10 +148,21 @@ class PoolSearcher {
     for (const std::string& host : unread_) {
       if (!holder_error_.empty()) result_.unseen[host] = holder_error_;
     }
+    if (revision_.empty() && !result_.stays.empty()) note_releases();
     return std::move(result_);
   }
 
  private:
+  /// A release is in the history of the host on which the administrator ran it.
+  void note_releases() {
+    const auto note = [this](const std::string& directory) {
+      for (const std::string& record : read_releases(directory, result_.stays).value_or(Names()))
+        result_.notes.push_back("a disk lock was released by force: " + record);
+    };
+    if (const auto own = context_.source.location()) note(own->history_dir);
+    for (const auto& [host, copy] : result_.copies) note(copy.directory);
+  }
+
   /// The service lists this name if this host has been reinstalled.
   [[nodiscard]] std::string own_earlier_name() const { return own_name_ + "~1"; }
 
