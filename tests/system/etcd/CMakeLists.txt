@@ -81,7 +81,7 @@ vxs_test(replication_system_test
     replicate.cc
     tcp_proxy.cc
   LINK vxs_replication_grpc vxs_replication vxs_bench vxs_test_support
-  RUNS clock_step fakexen other_boot vxenstored vxenstored-replicate vxs)
+  RUNS clock_step fakexen other_boot simulated_host vxenstored vxenstored-replicate vxs)
 
 # The part of that program that a plain tools/check runs. It compiles much faster.
 vxs_test_program(pool_basics_test
@@ -94,7 +94,7 @@ vxs_test_program(pool_basics_test
     replicate.cc
     tcp_proxy.cc
   LINK vxs_replication_grpc vxs_test_support vxs_default_paths GTest::gtest_main
-  RUNS other_boot vxenstored vxenstored-replicate vxs)
+  RUNS other_boot simulated_host vxenstored vxenstored-replicate vxs)
 
 function(vxs_pool_test name case)
   vxs_add_test(pool_${name} COMMAND pool_basics_test --gtest_filter=${case} ${ARGN}

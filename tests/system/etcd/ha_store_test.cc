@@ -6,10 +6,12 @@
 #include <algorithm>
 #include <csignal>
 #include <cstdlib>
+#include <filesystem>
 #include <fstream>
 #include <map>
 
 #include "replication/leader/leader_key.hh"
+#include "tests/support/aged_store.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
@@ -53,9 +55,29 @@ bool write(const HaHost& host, const std::string& path, const std::string& value
   }
 }
 
+// Makes the aged store the HA store, and starts the host "a" with its history.
+std::unique_ptr<HaHost> start_aged_host(const EtcdCluster& etcd) {
+  support::VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
+  support::restart_with_aged_store(daemon);
+  EXPECT_EQ(daemon.terminate(), 0);
+  return std::make_unique<HaHost>(etcd, "a", std::vector<std::string>(), [&](const HaHost& host) {
+    const CompletedProcess result = run_program(replicate_command(
+        etcd.addresses(), "a", {"pool", "bootstrap", "ha", "--journal-dir", daemon.journal_dir()}));
+    EXPECT_EQ(result.exit_code, 0) << result.err;
+    std::filesystem::rename(daemon.history_dir(), host.state_dir() + "/history.git");
+  });
+}
+
+bool has_aged_history(const HaHost& host) {
+  return run_program(
+             {"vxs", "-R", host.state_dir() + "/history.git", "read", "/aged/day", "--at", "aged"})
+             .out == "35\n";
+}
+
 TEST(HaStore, GracefulFailoverPreservesAllWrites) {
   EtcdCluster etcd(1);
-  HaHost a(etcd, "a");
+  const auto aged = start_aged_host(etcd);
+  HaHost& a = *aged;
   ASSERT_TRUE(eventually([&] { return write(a, "/ha/web1", "config"); })) << a.log();
   HaHost b(etcd, "b");
   const std::int64_t begin = steady_ns();
@@ -72,7 +94,8 @@ TEST(HaStore, GracefulFailoverPreservesAllWrites) {
 
 TEST(HaStore, RecoversOnSameHostAfterDaemonOrReplicatorCrash) {
   EtcdCluster etcd(1);
-  HaHost a(etcd, "a");
+  const auto aged = start_aged_host(etcd);
+  HaHost& a = *aged;
   ASSERT_TRUE(eventually([&] { return write(a, "/a", "1"); })) << a.log();
   {
     support::WireClient client(a.socket());
@@ -180,7 +203,14 @@ TEST(HaStore, HoldsRepliesAndLogsRemedyWhileEtcdIsFull) {
 
 struct HaCluster {
   HaCluster() {
-    for (const char* name : {"a", "b", "c"}) hosts.push_back(std::make_unique<HaHost>(etcd, name));
+    hosts.push_back(start_aged_host(etcd));
+    EXPECT_TRUE(eventually([&] { return write(*hosts[0], "/started", ""); })) << logs();
+    for (const char* name : {"b", "c"}) hosts.push_back(std::make_unique<HaHost>(etcd, name));
+    expect_aged_histories();
+  }
+  void expect_aged_histories() const {
+    for (const auto& host : hosts)
+      EXPECT_TRUE(eventually([&] { return has_aged_history(*host); })) << host->name() << logs();
   }
   // Returns the host that is serving according to the leader key, or nullptr.
   HaHost* current_leader() {
@@ -267,6 +297,7 @@ TEST(HaStore, StaysLinearizableUnderFaults) {
   }
   const auto history = load.stop();
   EXPECT_EQ(find_violation(history), "") << cluster.logs();
+  cluster.expect_aged_histories();
   fmt::print("{} operations\n", history.size());
   for (auto& [name, times] : outage_ms) {
     std::sort(times.begin(), times.end());
