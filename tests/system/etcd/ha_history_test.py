@@ -195,6 +195,11 @@ class Failover(HaTest):
             push()
             self.transfer(self.b)
             vxs(self.b, "pin", "add", "evidence")
+            for command in ("pin add x", "pin rm evidence", "redact --yes", "fsck --repair"):
+                wait_until(lambda: "on the leader, host-b" in vxs(self.c, *command.split(), check=False).stderr,
+                           f"a standby refuses '{command}'")
+            self.assertIn("one history", vxs(self.c, "--host", "host-b", "log", check=False).stderr)
+            self.assertIn("the copy of the HA store is", vxs(self.c, "log", "-n", 1).stderr)
             with self.c.ha_client() as client:
                 self.assertEqual(client.call(Type.WRITE, "/refused//node", "", check=False), "EINVAL")
             self.write(self.c)
