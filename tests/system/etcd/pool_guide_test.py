@@ -16,6 +16,7 @@ from machines import SOURCE, Machine, create_network, isolate
 
 ADDRESSES = {f"host-{letter}": f"10.0.0.{number}" for number, letter in enumerate("abcde", 1)} | {
     "witness": "10.0.0.9"}
+POSTINST = "$VXS_SOURCE_DIR/replication/setup/pool-setup upgrade-witness"  # after an upgrade from 0.3.0
 HA_SOCKET = "XENSTORED_PATH=/run/vxenstored-ha/socket"
 POOL = "/etc/vxenstored/pool"
 ROOT = f"sh -c '. {POOL}/admin/etcdctl.sh; exec etcdctl \"$@\"' -"
@@ -360,6 +361,7 @@ class Failures(PoolTest):
         self.follow("Add a witness to two hosts")
         b.check("ip rule del dport 2380 prohibit; vxs pool join host-b.join")
         witness.refuses(f"{HOST} put /vxs/lock/x y", "permission denied")
+        witness.check(f"systemctl disable --now vxenstored-replicate; {POSTINST}")
         self.expect_copy(witness, b)
         for source, target, observer in itertools.permutations([a, b, witness]):
             self.expect_closed_link(source, target, observer)
@@ -451,7 +453,7 @@ class Variants(PoolTest):
         a.check("vxs pool backup pool.backup")
         b.check(f"{lock(2)}; grep -q ca.key host-b.join")
         for machine in machines:
-            machine.check("PATH=$NEW_PATH")
+            machine.check(f"PATH=$NEW_PATH; {POSTINST}")
         self.follow("Upgrade the pool")
         a.refuses("vxs pool copies", "copies --enable")
         self.follow("Enable the copies after an upgrade from 0.3.0")
