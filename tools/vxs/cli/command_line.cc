@@ -38,7 +38,10 @@ void add_global_options(CLI::App& app, GlobalOptions& globals) {
                  "$VXS_REPOSITORY, or the daemon's)")
       ->type_name("DIR");
   app.add_option("--host", common.host, "Read the history of this host of the pool, alive or dead")
-      ->type_name("NAME");
+      ->type_name("NAME")
+      ->check([](const std::string& name) -> std::string {
+        return name.empty() ? "expected the name of a host" : "";
+      });
   app.add_flag("--trust-index", common.trust_index,
                "Use the index of a copy, which is faster; check it with vxs fsck first");
   app.add_option("--color", colour,

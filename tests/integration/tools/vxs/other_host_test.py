@@ -68,6 +68,7 @@ class OtherHostTest(unittest.TestCase):
     def test_names(self):
         self.assertEqual(self.vxs("--host here read dom1:name", VXS_REPOSITORY="/absent").stdout, "local-vm\n")
         self.assertEqual(self.vxs("--host here quota").returncode, 0)
+        self.assertEqual(self.vxs("--host '' log").returncode, 2)
         for name in ("typo", "../copies/hvm", "hvm~1"):
             self.assertEqual(self.vxs(f"--host {name} log").returncode, 3)
         alone = run(BUILD / "tools/vxs", "--config=/dev/null", "--host=hvm", "log", check=False,
