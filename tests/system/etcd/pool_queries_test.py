@@ -155,6 +155,22 @@ class Clocks(PoolTest):
                          [(before[0]["as_of_time"], before[0]["verdict"], True)])
         self.expect(a, "--host b log -n 1", 0, "the copy of b is 5.* h old")
 
+    def test_lasting_offset(self):
+        a, b = self.pool.add("a"), self.pool.add("b", start=False)
+        b.step_clock(HOUR + HOUR // 120)
+        b.boot()
+        b.start(**{name: b.environment[name] for name in ("LD_PRELOAD", "ASAN_OPTIONS", "FAKE_CLOCK_FILE")})
+        self.pool.administer("copies", "--enable")
+        vm = Vm(a, "web1")
+        for host in (b, a, b):
+            vm.migrate(host)
+        for host, other, direction in ((a, b, "ahead"), (b, a, "behind")):
+            catch_up(host, other)
+            self.expect_events(host, "web1", "start a, migration b, migration a, migration b")
+            self.expect(host, "why web1", 0, f"s old; its clock is 60 min {direction}")
+        b.cut_power()
+        self.expect(a, "why web1", 5, "was last seen running")
+
 
 class Stale(PoolTest):
     def test_vm_that_started_after_the_end_of_a_copy(self):
