@@ -84,6 +84,8 @@ class Migrations(PoolTest):
             vm.fail_to_migrate(b)
             vm.migrate(b)
             vm.migrate(a)
+        Vm(a, "clone", "xenopsd").migrate(b)
+        Vm(b, "clone", "xenopsd")
         renamed = Vm(a, "old-name")
         renamed.migrate(b)
         b.write(f"{renamed.guest.home}/name", "new-name")
@@ -99,6 +101,7 @@ class Migrations(PoolTest):
                     self.expect_events(host, operand, "start a, finding b, migration b, migration a")
             for name in ("old-name", "new-name"):
                 self.expect_events(host, name, "start a, migration b")
+        self.expect(a, "why clone", 0, "migrated from a to b.*ambiguous")
         self.expect_events(a, "twin", "start a, namesake b")
         self.expect_events(c, "twin", "start b, namesake a")
         self.expect(a, "why aged180 --at 1h", 0, "was destroyed")

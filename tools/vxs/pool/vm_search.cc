@@ -305,15 +305,22 @@ class PoolSearcher {
       for (const std::string& text : {name, name + std::string(reader::kIncomingSuffix)}) {
         const auto newest = investigator.find(text);
         if (!newest && newest.error().kind == Error::Kind::kNotFound) continue;
-        VXS_TRY(newest);
-        add_stay(name, {host, copy, text, newest->first_seq, newest->diagnosis});
+        if (newest) {
+          add_stay(name == operand_, {host, copy, text, newest->first_seq, newest->diagnosis});
+        } else if (newest.error().kind == Error::Kind::kInvalid && !result_.stays.empty() &&
+                   !xen::is_uuid(text)) {
+          // XAPI allows duplicate names. The UUID of a known domain selects among them.
+          result_.notes.push_back(fmt::format("{} on {}", newest.error().message, host));
+        } else {
+          return tl::unexpected(newest.error());
+        }
         if (xen::is_uuid(text)) continue;
         std::size_t count = 0;
         const auto visit = [&](const Instance& instance) -> Result<bool> {
           const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
           if (vm.first_name != text && without_migration_suffix(vm.name) != text) return true;
           if (++count <= kMaxStaysPerHost) {
-            add_stay(name,
+            add_stay(newest && name == operand_,
                      {host, copy, vm.operand_of(vm.domid), instance.first_seq, instance.diagnosis});
           } else {
             result_.truncated.insert(host);
@@ -326,10 +333,9 @@ class PoolSearcher {
     return {};
   }
 
-  /// Other VMs may have had the other names of the wanted VM.
-  void add_stay(const std::string& name, Stay stay) {
+  /// Unless `is_wanted`, adds only a domain with a known UUID, because names are not unique.
+  void add_stay(bool is_wanted, Stay stay) {
     const diagnosis::Lifecycle& vm = stay.vm();
-    bool is_wanted = name == operand_;
     for (const Stay& known : result_.stays) {
       if (known.host == stay.host && known.first_seq == stay.first_seq &&
           known.vm().domid == vm.domid)
