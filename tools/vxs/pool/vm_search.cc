@@ -27,6 +27,7 @@ namespace {
 using SearchClock = std::chrono::steady_clock;
 using Names = std::set<std::string>;
 
+constexpr const char* kStillFetching = "the history has not arrived yet; try again shortly";
 constexpr std::size_t kMaxStaysPerHost = 12;
 constexpr std::size_t kMaxVmNames = 8;
 constexpr std::size_t kMaxReleasesRead = 1000, kMaxReleasesShown = 4;  ///< Per host.
@@ -34,6 +35,8 @@ constexpr std::size_t kMaxReleasesRead = 1000, kMaxReleasesShown = 4;  ///< Per 
 constexpr std::size_t kMaxNewCopies = 8;
 /// The wait for a reply without which there is still an answer, and the wait for a first fetch.
 constexpr std::chrono::seconds kShortPoolWait{3}, kLongPoolWait{120};
+/// The wait for the earlier hosts of a VM that is here now.
+constexpr std::chrono::seconds kOriginWait{6};
 
 /// Unlike that of std::async(), the result can be abandoned. `function` must own its data.
 template <typename Function>
@@ -188,7 +191,9 @@ class PoolSearcher {
     });
     const auto is_arrival = [](const Stay& stay) { return stay.vm().migrated_in_at.has_value(); };
     const bool is_complete = is_located() && std::ranges::none_of(result_.stays, is_arrival);
-    return has_started_here || is_complete ? kShortPoolWait : kLongPoolWait;
+    if (has_started_here || is_complete) return kShortPoolWait;
+    const auto is_here = [](const Stay& stay) { return !stay.copy && stay.holds_vm(); };
+    return std::ranges::any_of(result_.stays, is_here) ? kOriginWait : kLongPoolWait;
   }
 
   void list_hosts() {
@@ -219,9 +224,9 @@ class PoolSearcher {
         return !is_service_hung_ && future.wait_until(start + wait) == std::future_status::ready;
       };
       bool is_ready = is_ready_after(kShortPoolWait);
-      if (!is_ready && !held.contains(host) && patience() == kLongPoolWait) {
+      if (!is_ready && !held.contains(host) && patience() != kShortPoolWait) {
         if (::isatty(STDERR_FILENO) == 1) print_error("fetching the history of " + host);
-        is_ready = is_ready_after(kLongPoolWait);
+        is_ready = is_ready_after(patience());
       }
       add_copy(host, is_ready ? reply.get() : client::HostCopy{paths_.find(host), ""});
       if (const auto added = result_.copies.find(host);
@@ -233,13 +238,13 @@ class PoolSearcher {
   void add_copy(const std::string& host, const Result<client::HostCopy>& found) {
     if (!found || found->directory.empty()) {
       result_.unseen[host == own_name_ ? own_earlier_name() : host] =
-          found ? "the history has not arrived yet" : found.error().text();
+          found ? kStillFetching : found.error().text();
       return;
     }
     const HistoryCopy copy = HistoryCopy::read(paths_.in_memory(), host, *found);
     if (host != own_name_) result_.copies.emplace(host, copy);
     if (host == own_name_ && !copy.record.is_complete && copy.earlier(paths_).empty())
-      result_.unseen[own_earlier_name()] = "the history has not arrived yet";
+      result_.unseen[own_earlier_name()] = kStillFetching;
     for (const HistoryCopy& earlier : copy.earlier(paths_))
       result_.copies.emplace(earlier.host, earlier);
   }
