@@ -1,6 +1,7 @@
 """`vxs --host` and the pool-wide `vxs why`, on aged hosts with real etcd and real fetches."""
 
 import json
+import re
 import select
 import shutil
 import signal
@@ -119,6 +120,8 @@ class Migrations(PoolTest):
         for host in (a, c):
             self.expect(host, "why web1", 1, story)
             self.expect(host, f"why {idle.uuid}", 5, r"^idle \(dom1\) on b was last seen running(?!.*destroyed)")
+        self.expect(a, re.search(r"(--host b log \S+)'", vxs(a, "why", "web1").text)[1], 0, "mapping shared")
+        self.expect(c, "why", 0, "No problems.*only this host")
         self.expect(a, "why idle --at 1s", 5, "was last seen running")
         c.replicate("pool", "release", "b", "--already-fenced")
         for host in (a, c):

@@ -351,6 +351,12 @@ int run(Context& context, const WhyOptions& options) {
     return HostOverview(context, *repository, *investigator, options.at)
         .run(options.since, !zombies.empty());
   }();
+  if (verdict && options.vm.empty() && !context.json() && is_pool_selected(context)) {
+    write_wrapped(context.out, Colour::kYellow,
+                  with_source(context.common,
+                              "Note: this covers only this host. Use --host for another one, and "
+                              "see 'vxs pool status'."));
+  }
   if (verdict) return exit_code_of(*verdict);
   // A script must be able to tell a VM that failed from one that cannot be found.
   const int exit_code = report(context, verdict.error());

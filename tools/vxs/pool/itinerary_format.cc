@@ -78,6 +78,13 @@ void write_itinerary(const Context& context, const Itinerary& itinerary, const V
     for (const auto& [host, copy] : search.copies) out.write(copy.json_note());
     return;
   }
+  if (const Stay* const subject = itinerary.subject; subject != nullptr && subject->copy) {
+    CommonOptions remote = context.common;
+    remote.host = subject->host;
+    notes.insert(notes.begin(),
+                 with_source(remote, fmt::format("to list its changes, run 'vxs log {}'",
+                                                 subject->vm().operand_of(subject->vm().domid))));
+  }
   const bool lists_events = has_left_host(itinerary);
   if (lists_events) out.write(Colour::kBold, "\nAcross the pool:\n");
   for (const auto& [stay, kind, time_us, message] : itinerary.events) {

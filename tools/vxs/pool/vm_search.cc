@@ -371,15 +371,18 @@ class PoolSearcher {
 
 }  // namespace
 
-bool should_search_pool(const Context& context, const std::string& vm,
-                        const std::string& revision) {
-  if (context.common.names_history() || context.common.names_own_host ||
-      !reader::is_vm_name_or_uuid(vm))
-    return false;
-  const auto parsed = reader::parse_simple_revision(revision);
-  if (!revision.empty() && (!parsed || parsed->kind != reader::Revision::Kind::kTime)) return false;
+bool is_pool_selected(const Context& context) {
+  if (context.common.names_history() || context.common.names_own_host) return false;
   const auto location = context.source.configured_location();
   return location && location->is_in_pool && !read_ha_member(location->socket);
+}
+
+bool should_search_pool(const Context& context, const std::string& vm,
+                        const std::string& revision) {
+  if (!reader::is_vm_name_or_uuid(vm)) return false;
+  const auto parsed = reader::parse_simple_revision(revision);
+  if (!revision.empty() && (!parsed || parsed->kind != reader::Revision::Kind::kTime)) return false;
+  return is_pool_selected(context);
 }
 
 Result<VmSearch> search_pool(const Context& context, const Result<Investigator>& local,

@@ -28,8 +28,9 @@ struct VmSearch {
   bool is_listed_elsewhere = false;  ///< The VM list has the VM on a host whose history does not.
 };
 
-/// Returns false outside a pool, if an option selects one history, or if the VM or the revision is
-/// given by a number, which means something else on each host. Does not use the network.
+/// Returns false outside a pool, or if an option selects one history. Does not use the network.
+[[nodiscard]] bool is_pool_selected(const Context& context);
+/// Also returns false if the VM or the revision is a number, whose meaning depends on the host.
 [[nodiscard]] bool should_search_pool(const Context& context, const std::string& vm,
                                       const std::string& revision);
 
