@@ -127,7 +127,8 @@ void list_local_copies(const Options& options, bool json) {
   print_copies_header(json);
   for (const std::string& host : paths.hosts()) {
     CopyEntry copy = describe_copy(paths, host, false);
-    copy.is_stale = std::chrono::microseconds(copy.offer.state.age_us) > CopySet::kStaleAge;
+    copy.is_stale =
+        std::chrono::microseconds(copy.offer.state.age_us) > CopySet::kStaleAfterFailing;
     if (copy.exists()) print_copy(host, options.name, copy, true, json);
   }
 }

@@ -195,6 +195,8 @@ class Stale(PoolTest):
             config.write("misspelt = 1\n")
         self.expect(a, "pool copies", 0, "b a stale")
         self.expect(a, "pool copies --delete b", 2, "misspelt")
+        self.pool.stop_etcd()
+        self.expect(a, "pool copies", 3, "b a stale")
 
 
 class Hosts(PoolTest):
