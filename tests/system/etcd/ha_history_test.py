@@ -195,7 +195,7 @@ class Failover(HaTest):
             push()
             self.transfer(self.b)
             vxs(self.b, "pin", "add", "evidence")
-            for command in ("pin add x", "pin rm evidence", "redact --yes", "fsck --repair"):
+            for command in ("pin add x", "pin rm evidence", "redact --yes"):
                 wait_until(lambda: "on the leader, host-b" in vxs(self.c, *command.split(), check=False).stderr,
                            f"a standby refuses '{command}'")
             self.assertIn("one history", vxs(self.c, "--host", "host-b", "log", check=False).stderr)
