@@ -16,7 +16,7 @@ from wire_client import TIMEOUT
 
 
 def vxs(host, *arguments):
-    """Unlike host.vxs(), does not select the state directory. `text` has both streams, unwrapped."""
+    """Accepts any exit status. `text` has both streams, unwrapped."""
     result = run(BUILD / "tools/vxs", "--config", host.dir / "config", *arguments, check=False, env=host.environment)
     result.text = " ".join((result.stdout + result.stderr).split())
     return result
@@ -220,7 +220,7 @@ class Hosts(PoolTest):
         self.expect(a, "why secret", 5, "migrated away from a.*could not search private.*shows this VM on private")
         for command in ("log -n 30 /aged/day", "blame /aged --at aged", "read /aged/day --at aged", "pin list",
                         "why aged170"):
-            self.assertEqual(vxs(a, "--host", "b", *command.split()).stdout, b.vxs(*command.split()).stdout)
+            self.assertEqual(*(host.vxs("--host", "b", *command.split()).stdout for host in (a, b)))
         for command in ("fsck", "status --history", "git log -1"):
             self.expect(a, f"--host b {command}", 0, "the copy of b is .* old")
 
