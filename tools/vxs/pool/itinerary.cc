@@ -17,12 +17,15 @@ using Stays = std::vector<const Stay*>;
 
 /// The longest time between the two ends of a handover, including the error of the clocks.
 constexpr std::int64_t kMaxHandoverUs = 60 * kSecondUs;
+/// A measured offset includes the latency of a fetch, so synchronised clocks are more accurate.
+constexpr std::int64_t kMaxOffsetErrorUs = 5 * kSecondUs;
 
 bool arrives(const Stay* stay) { return stay->vm().migrated_in_at.has_value(); }
 bool departs(const Stay* stay) { return stay->vm().migrated_out_at.has_value(); }
 
 std::int64_t on_local_clock(const Stay* stay, const diagnosis::Stamp& stamp) {
-  return stamp.time_us - (stay->copy ? stay->copy->clock_offset_us() : 0);
+  const std::int64_t offset_us = stay->copy ? stay->copy->clock_offset_us() : 0;
+  return stamp.time_us - (std::abs(offset_us) > kMaxOffsetErrorUs ? offset_us : 0);
 }
 
 std::int64_t stay_start_us(const Stay* stay) {
