@@ -24,6 +24,7 @@ Json store_json(const PoolStore& store) {
           {"host", or_null(leader.host)},
           {"host_reachable", store.is_reachable()},
           {"state", store.error.empty() ? state_name(leader.state) : "unreadable"},
+          {"state_text", nullptr},
           {"last_seen_time", time(leader.time)},
           {"vms", store.vms.size()},
           {"seq", store.leader ? Json(leader.seq) : Json()},
