@@ -43,8 +43,6 @@ struct Location {
   std::string copies_dir{};                   ///< Has the copies of other hosts' histories.
 };
 
-[[nodiscard]] std::string local_hostname();
-
 enum class StateDirAccess : std::uint8_t {
   kAllow,
   /// For a directory that may hang. Only the paths and domids of the result are then reliable.
