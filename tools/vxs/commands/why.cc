@@ -143,7 +143,9 @@ Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
         VXS_TRY(select_devices(diagnosis, fmt::format("{}", fmt::join(options.device, " "))));
     diagnosis.restrict_to(devices);
   }
-  if (options.at.empty()) account_for_silence(context, diagnosis, !found_on.empty());
+  if (const auto& copy = context.source.copy();
+      options.at.empty() || (copy && copy->age_us && investigator.now_us() >= copy->end_us()))
+    account_for_silence(context, diagnosis, !found_on.empty());
   SpanMedians medians;
   if (context.json() ? !diagnosis.operations.empty() : may_have_slow_span(diagnosis))
     medians = VXS_TRY(investigator.span_medians(&instance));
@@ -349,6 +351,12 @@ int run(Context& context, const WhyOptions& options) {
     return HostOverview(context, *repository, *investigator, options.at)
         .run(options.since, !zombies.empty());
   }();
+  if (verdict && options.vm.empty() && !context.json() && is_pool_selected(context)) {
+    write_wrapped(context.out, Colour::kYellow,
+                  with_source(context.common,
+                              "Note: this covers only this host. Use --host for another one, and "
+                              "see 'vxs pool status'."));
+  }
   if (verdict) return exit_code_of(*verdict);
   // A script must be able to tell a VM that failed from one that cannot be found.
   const int exit_code = report(context, verdict.error());

@@ -1,10 +1,8 @@
 #include "tools/vxs/context/location.hh"
 
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cstdlib>
 #include <deque>
 #include <filesystem>
@@ -19,6 +17,7 @@
 #include "daemon/config/runtime_directory.hh"
 #include "daemon/config/salvage.hh"
 #include "daemon/config/settings.hh"
+#include "daemon/process/host_info.hh"
 #include "store/base/env.hh"
 #include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
@@ -55,7 +54,7 @@ Result<void> check_daemon_is_local(const std::string& socket) {
 
 /// Reads the settings that only the replicator validates.
 void read_pool_settings(const config::ConfigFiles& files, Location& location) {
-  location.host_name = local_hostname();
+  location.host_name = daemon::host_name();
   const auto assignments = config::list_assignments(files);
   if (!assignments) return;
   for (const config::Assignment& entry : *assignments) {
@@ -132,12 +131,6 @@ Result<void> check_plain_files(const std::string& repository) {
 
 }  // namespace
 
-std::string local_hostname() {
-  std::array<char, 256> name{};
-  ::gethostname(name.data(), name.size() - 1);
-  return name.data();
-}
-
 Source::Source(const CommonOptions& common, const Needs& needs)
     : Source(common, needs.modifies ? InvalidFiles::kReject : InvalidFiles::kWarn,
              needs.subject == Subject::kHistory && !needs.modifies ? kSyncTimeout
@@ -174,11 +167,6 @@ Result<void> Source::request_copy() {
   if (read_ha_member(own.socket)) {
     return invalid("cannot use --host with the HA store: it has one history for all hosts",
                    "omit --host, or run 'unset XENSTORED_PATH'");
-  }
-  if (common_.host.starts_with(own.host_name + '~')) {
-    return with_hint(
-        io_error("cannot read an earlier history of this host: a host has no copy of its own"),
-        "run the command on another member");
   }
   auto copy = HistoryCopy::request({own.socket, own.copies_dir}, common_.host);
   if (!copy && !own.is_in_pool) {

@@ -10,9 +10,12 @@
 #include <set>
 #include <thread>
 
+#include "daemon/client/pool_queries.hh"
 #include "store/base/memory_file.hh"
 #include "store/base/subprocess.hh"
 #include "store/base/text.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/tree_view.hh"
 #include "store/xen/uuid.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/replicator_program.hh"
@@ -24,12 +27,16 @@ namespace {
 using SearchClock = std::chrono::steady_clock;
 using Names = std::set<std::string>;
 
+constexpr const char* kStillFetching = "the history has not arrived yet; try again shortly";
 constexpr std::size_t kMaxStaysPerHost = 12;
 constexpr std::size_t kMaxVmNames = 8;
+constexpr std::size_t kMaxReleasesRead = 1000, kMaxReleasesShown = 4;  ///< Per host.
 /// Limits the histories that one reply of a holder causes to be fetched.
 constexpr std::size_t kMaxNewCopies = 8;
 /// The wait for a reply without which there is still an answer, and the wait for a first fetch.
 constexpr std::chrono::seconds kShortPoolWait{3}, kLongPoolWait{120};
+/// The wait for the earlier hosts of a VM that is here now.
+constexpr std::chrono::seconds kOriginWait{6};
 
 /// Unlike that of std::async(), the result can be abandoned. `function` must own its data.
 template <typename Function>
@@ -67,6 +74,36 @@ Names hosts_listing_vm(std::vector<std::string> pool_command, const Names& names
   return hosts;
 }
 
+/// Returns the newest records of `vxs pool release` in a history that concern one of `stays`.
+Result<Names> read_releases(const std::string& directory, const std::vector<Stay>& stays) {
+  const auto repository =
+      VXS_TRY(reader::Repository::open(directory, reader::Repository::Index::kTrusted));
+  const auto head = VXS_TRY(repository.main_head());
+  reader::LogFilter filter;
+  filter.path = client::kReleaseNode;
+  std::vector<store::ObjectId> trees;
+  const auto collect = [&trees](const reader::HistoryCommit& commit) {
+    trees.push_back(commit.tree);
+    return trees.size() < kMaxReleasesRead;
+  };
+  VXS_TRY(reader::walk_log(repository, head, filter, collect));
+  Names records;
+  for (const store::ObjectId& id : trees) {
+    const reader::TreeView tree(repository, id);
+    const auto node = VXS_TRY(tree.find(filter.path));
+    if (!node) continue;
+    const std::string record = VXS_TRY(tree.value(*node));
+    // The VM's name precedes the field, and may imitate it.
+    std::string_view rest = std::string_view(record).substr(record.rfind(" uuid=") + 1);
+    if (!consume_prefix(rest, "uuid=")) continue;
+    const std::string_view uuid = consume_until(rest, ' ');
+    if (std::ranges::any_of(stays, [&](const Stay& stay) { return stay.vm().uuid == uuid; }))
+      records.insert(record);
+    if (records.size() == kMaxReleasesShown) break;
+  }
+  return records;
+}
+
 class PoolSearcher {
  public:
   PoolSearcher(const Context& context, const Location& location, const Result<Investigator>& local,
@@ -85,33 +122,53 @@ class PoolSearcher {
     // Every host has a dom0 of the same name.
     if (!result_.stays.empty() && result_.stays.front().vm().domid == 0) return std::move(result_);
     list_hosts();
-    const auto held = paths_.hosts();
+    auto held = paths_.hosts();
+    if (unread_.erase(own_earlier_name()) != 0) held.push_back(own_name_);
     obtain({held.begin(), held.end()});
     VXS_TRY(search_histories());
     VXS_TRY(ask_holders());
     if (revision_.empty() && !is_located() && may_be_elsewhere()) {
       // The VM list is more recent than a holder's copies, and includes hosts that share nothing.
-      const Names listed = hosts_listing_vm(pool_command, names_);
+      Names listed = hosts_listing_vm(pool_command, names_);
+      if (!result_.unseen.contains(own_name_)) listed.erase(own_name_);
+      requested_.insert(own_name_);
       obtain(listed);
       VXS_TRY(search_histories());
       VXS_TRY(ask_holders());
       for (const std::string& host : listed) {
-        if (std::ranges::count(result_.stays, host, &Stay::host) != 0) continue;
+        // The VM may have been started again after the end of a stale copy.
+        const auto explains_entry = [&host](const Stay& stay) {
+          return stay.host == host && (!stay.vm().ended_at || !stay.is_stale());
+        };
+        if (std::ranges::any_of(result_.stays, explains_entry)) continue;
         result_.is_listed_elsewhere = true;
         result_.notes.push_back(
-            fmt::format("the VM list shows this VM on {}; run this command there", host));
+            fmt::format("the VM list shows this VM on {}, where it may be running; if that host is "
+                        "up, run this command there",
+                        host));
       }
     }
     for (const std::string& host : unread_) {
       if (!holder_error_.empty()) result_.unseen[host] = holder_error_;
     }
-    if (result_.stays.empty() && !result_.is_listed_elsewhere)
-      result_.notes.emplace_back(
-          "if this host has been reinstalled, search from another member too");
+    if (revision_.empty() && !result_.stays.empty()) note_releases();
     return std::move(result_);
   }
 
  private:
+  /// A release is in the history of the host on which the administrator ran it.
+  void note_releases() {
+    const auto note = [this](const std::string& directory) {
+      for (const std::string& record : read_releases(directory, result_.stays).value_or(Names()))
+        result_.notes.push_back("a disk lock was released by force: " + record);
+    };
+    if (const auto own = context_.source.location()) note(own->history_dir);
+    for (const auto& [host, copy] : result_.copies) note(copy.directory);
+  }
+
+  /// The service lists this name if this host has been reinstalled.
+  [[nodiscard]] std::string own_earlier_name() const { return own_name_ + "~1"; }
+
   [[nodiscard]] bool is_located() const {
     return std::ranges::any_of(
         result_.stays, [](const Stay& stay) { return stay.holds_vm() && !stay.is_stale(); });
@@ -119,7 +176,11 @@ class PoolSearcher {
 
   [[nodiscard]] bool may_be_elsewhere() const {
     const auto has_left = [](const Stay& stay) { return stay.vm().migrated_out_at.has_value(); };
-    return !unread_.empty() || !result_.unseen.empty() || !result_.notes.empty() ||
+    const auto is_behind = [](const auto& entry) {
+      return entry.second.is_stale() && !entry.second.is_earlier();
+    };
+    return std::ranges::any_of(result_.copies, is_behind) || !unread_.empty() ||
+           !result_.unseen.empty() || !result_.notes.empty() ||
            std::ranges::all_of(result_.stays, has_left);
   }
 
@@ -130,7 +191,9 @@ class PoolSearcher {
     });
     const auto is_arrival = [](const Stay& stay) { return stay.vm().migrated_in_at.has_value(); };
     const bool is_complete = is_located() && std::ranges::none_of(result_.stays, is_arrival);
-    return has_started_here || is_complete ? kShortPoolWait : kLongPoolWait;
+    if (has_started_here || is_complete) return kShortPoolWait;
+    const auto is_here = [](const Stay& stay) { return !stay.copy && stay.holds_vm(); };
+    return std::ranges::any_of(result_.stays, is_here) ? kOriginWait : kLongPoolWait;
   }
 
   void list_hosts() {
@@ -149,7 +212,7 @@ class PoolSearcher {
     std::map<std::string, std::future<Result<client::HostCopy>>> replies;
     Names held;
     for (const std::string& host : hosts) {
-      if (host == own_name_ || !requested_.insert(host).second) continue;
+      if (!requested_.insert(host).second) continue;
       unread_.erase(host);
       if (!paths_.find(host).empty()) held.insert(host);
       replies[host] =
@@ -161,9 +224,9 @@ class PoolSearcher {
         return !is_service_hung_ && future.wait_until(start + wait) == std::future_status::ready;
       };
       bool is_ready = is_ready_after(kShortPoolWait);
-      if (!is_ready && !held.contains(host) && patience() == kLongPoolWait) {
+      if (!is_ready && !held.contains(host) && patience() != kShortPoolWait) {
         if (::isatty(STDERR_FILENO) == 1) print_error("fetching the history of " + host);
-        is_ready = is_ready_after(kLongPoolWait);
+        is_ready = is_ready_after(patience());
       }
       add_copy(host, is_ready ? reply.get() : client::HostCopy{paths_.find(host), ""});
       if (const auto added = result_.copies.find(host);
@@ -174,11 +237,14 @@ class PoolSearcher {
 
   void add_copy(const std::string& host, const Result<client::HostCopy>& found) {
     if (!found || found->directory.empty()) {
-      result_.unseen[host] = found ? "the history has not arrived yet" : found.error().text();
+      result_.unseen[host == own_name_ ? own_earlier_name() : host] =
+          found ? kStillFetching : found.error().text();
       return;
     }
     const HistoryCopy copy = HistoryCopy::read(paths_.in_memory(), host, *found);
-    result_.copies.emplace(host, copy);
+    if (host != own_name_) result_.copies.emplace(host, copy);
+    if (host == own_name_ && !copy.record.is_complete && copy.earlier(paths_).empty())
+      result_.unseen[own_earlier_name()] = kStillFetching;
     for (const HistoryCopy& earlier : copy.earlier(paths_))
       result_.copies.emplace(earlier.host, earlier);
   }
@@ -244,15 +310,22 @@ class PoolSearcher {
       for (const std::string& text : {name, name + std::string(reader::kIncomingSuffix)}) {
         const auto newest = investigator.find(text);
         if (!newest && newest.error().kind == Error::Kind::kNotFound) continue;
-        VXS_TRY(newest);
-        add_stay(name, {host, copy, text, newest->first_seq, newest->diagnosis});
+        if (newest) {
+          add_stay(name == operand_, {host, copy, text, newest->first_seq, newest->diagnosis});
+        } else if (newest.error().kind == Error::Kind::kInvalid && !result_.stays.empty() &&
+                   !xen::is_uuid(text)) {
+          // XAPI allows duplicate names. The UUID of a known domain selects among them.
+          result_.notes.push_back(fmt::format("{} on {}", newest.error().message, host));
+        } else {
+          return tl::unexpected(newest.error());
+        }
         if (xen::is_uuid(text)) continue;
         std::size_t count = 0;
         const auto visit = [&](const Instance& instance) -> Result<bool> {
           const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
           if (vm.first_name != text && without_migration_suffix(vm.name) != text) return true;
           if (++count <= kMaxStaysPerHost) {
-            add_stay(name,
+            add_stay(newest && name == operand_,
                      {host, copy, vm.operand_of(vm.domid), instance.first_seq, instance.diagnosis});
           } else {
             result_.truncated.insert(host);
@@ -265,10 +338,9 @@ class PoolSearcher {
     return {};
   }
 
-  /// Other VMs may have had the other names of the wanted VM.
-  void add_stay(const std::string& name, Stay stay) {
+  /// Unless `is_wanted`, adds only a domain with a known UUID, because names are not unique.
+  void add_stay(bool is_wanted, Stay stay) {
     const diagnosis::Lifecycle& vm = stay.vm();
-    bool is_wanted = name == operand_;
     for (const Stay& known : result_.stays) {
       if (known.host == stay.host && known.first_seq == stay.first_seq &&
           known.vm().domid == vm.domid)
@@ -299,15 +371,18 @@ class PoolSearcher {
 
 }  // namespace
 
-bool should_search_pool(const Context& context, const std::string& vm,
-                        const std::string& revision) {
-  if (context.common.names_history() || context.common.names_own_host ||
-      !reader::is_vm_name_or_uuid(vm))
-    return false;
-  const auto parsed = reader::parse_simple_revision(revision);
-  if (!revision.empty() && (!parsed || parsed->kind != reader::Revision::Kind::kTime)) return false;
+bool is_pool_selected(const Context& context) {
+  if (context.common.names_history() || context.common.names_own_host) return false;
   const auto location = context.source.configured_location();
   return location && location->is_in_pool && !read_ha_member(location->socket);
+}
+
+bool should_search_pool(const Context& context, const std::string& vm,
+                        const std::string& revision) {
+  if (!reader::is_vm_name_or_uuid(vm)) return false;
+  const auto parsed = reader::parse_simple_revision(revision);
+  if (!revision.empty() && (!parsed || parsed->kind != reader::Revision::Kind::kTime)) return false;
+  return is_pool_selected(context);
 }
 
 Result<VmSearch> search_pool(const Context& context, const Result<Investigator>& local,
