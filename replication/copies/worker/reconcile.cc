@@ -14,7 +14,7 @@ namespace {
 enum class Match : std::uint8_t {
   kShared,  ///< The source has all of it.
   kAhead,   ///< The source has only its beginning.
-  kUnseen,  ///< The source has not copied it.
+  kUnseen,  ///< The source has not copied it, or has set it aside as damaged.
   kDeleted,
   kDiverged,
 };
@@ -112,8 +112,11 @@ class Reconciler {
     if (offered == nullptr) {
       if (held.number > newest_number(manifest_.sizes))
         return manifest_.is_copy ? Match::kUnseen : Match::kDiverged;
-      const bool exists =
-          manifest_.is_copy ? manifest_.sizes.contains(held.number) : was_not_copied(held.end.seq);
+      // A leader's damaged epoch may differ from the standby's; see would_lose_records().
+      const bool is_listed = manifest_.sizes.contains(held.number);
+      const bool exists = manifest_.is_copy
+                              ? is_listed
+                              : (is_listed && !policy_.converges) || was_not_copied(held.end.seq);
       return exists ? Match::kUnseen : Match::kDeleted;
     }
     if (!can_share(held, *offered)) return Match::kDiverged;

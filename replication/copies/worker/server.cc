@@ -45,6 +45,8 @@ Result<void> read_contents(RepositoryFiles& files, ObjectStore& objects, Manifes
     epochs.back().end = VXS_TRY(boundary_at(objects, manifest.head.heads));
     manifest.head.seq = std::max(manifest.head.seq, epochs.back().end.seq);
   }
+  // Copies keep a damaged epoch until the original expires or redacts it.
+  for (const Epoch& epoch : epochs) manifest.sizes[epoch.number] = 0;
   std::erase_if(epochs, [](const Epoch& epoch) { return epoch.is_set_aside; });
   manifest.missing = read_missing_periods(files);
   manifest.rules = VXS_TRY(read_rules(files));

@@ -195,13 +195,29 @@ class Following(CopyTest):
         self.assertEqual(self.copy.earlier(), [])
 
     def test_damage_at_the_source(self):
-        self.start(2)
-        self.converge()
-        self.host.shut_down()
-        for pack in self.host.history.glob("objects/pack/pack-2-*.pack"):
-            pack.write_bytes(bytes(100))
-        self.start()
-        self.converge()
+        for later_epochs in 0, 1:
+            self.setUp()
+            self.start(2)
+            self.host.write("/plan", "hunter2")
+            self.host.client.call(Type.RM, "/plan")
+            for _ in range(later_epochs):
+                self.host.end_epoch()
+            self.converge()
+            self.host.shut_down()
+            for pack in self.host.history.glob("objects/pack/pack-2-*.pack"):
+                pack.write_bytes(bytes(100))
+            self.start()
+            newcomer = self.machine()
+            self.converge(newcomer)
+            for copy, source in (self.copy, self.host), (self.copy, newcomer), (newcomer, self.copy):
+                copy.follow(source)
+                copy.verify()
+                self.assertEqual(copy.git("rev-parse", "main"), self.host.git("rev-parse", "main"))
+                self.assertIn("hunter2", copy.query("log", "/plan"))
+            self.host.redact()
+            for copy, source in (self.copy, self.host), (newcomer, self.copy):
+                self.converge(copy, source)
+                self.assertFalse(copy.holds("hunter2"))
 
     def test_standby_converges_without_fetching_everything(self):
         self.start(3)
