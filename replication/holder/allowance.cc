@@ -4,6 +4,8 @@
 #include <bit>
 #include <vector>
 
+#include "store/history/format/epochs.hh"
+
 namespace vxs::replication {
 namespace {
 
@@ -32,7 +34,7 @@ std::uint64_t fair_share(const std::vector<std::uint64_t>& demands, std::uint64_
 
 }  // namespace
 
-std::uint64_t CopySpace::allowance(const std::string& host) const {
+Allowance CopySpace::allowance(const std::string& host) const {
   const Usage own = copies.contains(host) ? copies.at(host) : Usage();
   std::vector<std::uint64_t> demands{demand_of(own)};
   std::uint64_t others = 0;
@@ -47,9 +49,12 @@ std::uint64_t CopySpace::allowance(const std::string& host) const {
   const std::uint64_t total = std::min(configured, room - std::min(room, reserved_bytes));
   // A copy grows into its share only once the others have vacated it.
   const std::uint64_t vacant = std::max(own.bytes, coarsen(total - std::min(total, others)));
-  return std::max(
-      std::min(coarsen(fair_share(demands, demand_of(own), total)), vacant),
-      std::min({own.bytes, kProtectedCopyBytes, fair_share(demands, demand_of(own), configured)}));
+  const std::uint64_t share = std::min(coarsen(fair_share(demands, demand_of(own), total)), vacant);
+  // This must not be the copy's own size: a worker leaves a margin, so it would keep shrinking.
+  const std::uint64_t floor =
+      std::min(kProtectedCopyBytes, coarsen(fair_share(demands, demand_of(own), configured)));
+  if (share < floor && store::retained_bytes(share) < own.bytes) return {floor, true};
+  return {share};
 }
 
 }  // namespace vxs::replication

@@ -11,6 +11,11 @@ namespace vxs::replication {
 /// has filled does not cost a dead host's last changes.
 inline constexpr std::uint64_t kProtectedCopyBytes = std::uint64_t{16} << 20;
 
+struct Allowance {
+  std::uint64_t bytes = 0;  ///< the size to which a copy may grow or must shrink, which can be 0
+  bool is_frozen = false;   ///< the space is reserved, so the copy may keep it but not grow
+};
+
 struct CopySpace {
   struct Usage {
     std::uint64_t bytes = 0;
@@ -21,9 +26,9 @@ struct CopySpace {
   std::uint64_t free_bytes = 0;
   std::uint64_t reserved_bytes = 0;  ///< must remain free
 
-  /// Returns the size to which the copy of `host` may grow or must shrink, which can be 0. Each
-  /// copy is entitled to an equal share, and the larger ones divide what the smaller ones leave.
-  [[nodiscard]] std::uint64_t allowance(const std::string& host) const;
+  /// Each copy is entitled to an equal share, and the larger ones divide what the smaller ones
+  /// leave.
+  [[nodiscard]] Allowance allowance(const std::string& host) const;
 };
 
 }  // namespace vxs::replication

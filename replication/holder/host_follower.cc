@@ -73,11 +73,12 @@ CopyEntry HostFollower::entry() const {
 }
 
 CopyOptions HostFollower::options(const CopyPlan& plan) const {
-  const std::uint64_t allowance = (is_in_memory_ ? plan.in_memory : plan.on_disk).allowance(host_);
+  const Allowance allowance = (is_in_memory_ ? plan.in_memory : plan.on_disk).allowance(host_);
   return {.repository = repository(),
           .run_directory = context_.paths.in_memory(),
           .host = host_,
-          .max_bytes = std::max<std::uint64_t>(allowance, 1)};
+          .max_bytes = std::max<std::uint64_t>(allowance.bytes, 1),
+          .is_frozen = allowance.is_frozen};
 }
 
 bool HostFollower::has_directory(bool is_in_memory) const {

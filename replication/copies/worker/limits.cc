@@ -106,7 +106,7 @@ std::string reset_environment() {
 
 }  // namespace
 
-Result<Workplace> confine_worker(const std::string& repository, bool writes) {
+Result<Workplace> confine_worker(const std::string& repository, bool writes, bool runs_git) {
   Workplace place;
   place.directory.reset(::open(repository.c_str(), O_RDONLY | O_DIRECTORY));
   if (!place.directory) return os_error("cannot open", repository, errno);
@@ -118,8 +118,9 @@ Result<Workplace> confine_worker(const std::string& repository, bool writes) {
   if (const Descriptor score(::open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC)); score)
     std::ignore = ::write(score.get(), "1000", 4);
   if (is_real_root()) VXS_TRY(leave_root(place, writes));
-  place.scratch = VXS_TRY(prepare_scratch());
-  if (::chdir(place.scratch.c_str()) != 0) return os_error("cannot enter", place.scratch, errno);
+  if (runs_git) place.scratch = VXS_TRY(prepare_scratch());
+  if (::chdir(runs_git ? place.scratch.c_str() : "/") != 0)
+    return os_error("cannot enter", place.scratch, errno);
   const std::string programs = reset_environment() + ":/usr:/bin:/lib:/lib64";
   if (!confinement::kAvailable) return place;
 

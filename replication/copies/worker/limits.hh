@@ -15,7 +15,9 @@ struct Workplace {
 };
 
 /// Gives up root, lowers the priority, and limits memory, CPU time and file access. If `writes` is
-/// set, also waits for the repository's lock. Error: kIo.
-[[nodiscard]] Result<Workplace> confine_worker(const std::string& repository, bool writes);
+/// set, also waits for the repository's lock. Only Git needs the scratch directory, which a full
+/// disk may have no room for. Error: kIo.
+[[nodiscard]] Result<Workplace> confine_worker(const std::string& repository, bool writes,
+                                               bool runs_git);
 
 }  // namespace vxs::store::copies

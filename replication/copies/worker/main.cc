@@ -27,7 +27,6 @@ Result<void> follow_source(Copy& copy, const Workplace& place, const Fields& arg
   Manifest manifest = VXS_TRY(channel.receive().and_then(Manifest::parse));
   Source source(channel, std::move(manifest), place.scratch);
   const FollowPolicy policy{arguments.number("converges") != 0,
-
                             parse_rules(arguments.lines("redact"))};
   return fetch(copy, source, policy, std::chrono::milliseconds(arguments.number("turn-ms")));
 }
@@ -62,7 +61,7 @@ Result<void> run_command(std::string_view command, const Workplace& place, const
     if (!started) log.push_back(started.error().text());
   }
   const auto env = make_posix_env();
-  Copy copy(*env, place.repository, log);
+  Copy copy(*env, place.repository, log, arguments.number("frozen") != 0);
   VXS_TRY(copy.open(arguments.word("host")));
   CopyRecord& record = copy.record();
   if (record.updated_us == arguments.number("updated-us"))
@@ -99,7 +98,8 @@ int run_worker(const std::vector<std::string>& words) {
   if (command == "follow") (void)::mkdir(repository.c_str(), 0700);
 
   Log log;
-  const auto place = confine_worker(repository, command == "follow" || command == "maintain");
+  const auto place = confine_worker(repository, command == "follow" || command == "maintain",
+                                    command == "follow" || command == "serve");
   const Result<void> result =
       place ? run_command(command, *place, arguments, channel, log) : tl::unexpected(place.error());
   if (!result) log.push_back(result.error().text());

@@ -344,6 +344,17 @@ class Limits(CopyTest):
         self.converge()
         self.assertEqual(self.copy.earlier() + reader.earlier(), [])
 
+    def test_full_disk_keeps_the_end_of_an_earlier_copy(self):
+        self.start()
+        self.host.work(300, 2000)
+        self.converge()
+        self.host.reinstall()
+        self.converge()
+        self.copy.maintain(max_bytes=200 * KIB, frozen=1)
+        self.assertEqual(len(self.copy.earlier()), 1)
+        self.copy.maintain(max_bytes=200 * KIB)
+        self.assertEqual(self.copy.earlier(), [])
+
     def test_max_age_applies_without_the_host(self):
         self.start(4)
         self.copy.environment = self.host.environment

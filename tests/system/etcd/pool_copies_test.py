@@ -194,6 +194,28 @@ class Copies(unittest.TestCase):
             wait_until(lambda: 24 * MIB < size_of(holder.copies) <= 64 * MIB, "the copies fill the limit")
             self.assertEqual(git(copy_of(dead, holder), "rev-list", "main"), git(dead.history, "rev-list", "main"))
 
+    def test_full_disk(self):
+        with pool_with_holders(1) as (pool, holder):
+            dead, live = pool.add("dead", runs_etcd=False, aged=False), pool.add("live", runs_etcd=False, aged=False)
+            for host in dead, live:
+                note(host, "evidence", holder)
+                host.vxs("redact", "--yes", "/nothing")  # ends the epoch
+                host.write("/licence", "hunter2")
+                note(host, "last-words", holder)
+            dead.cut_power()
+            holder.history.mkdir()
+            holder.configure(max_size="1000TiB")
+            holder.start()
+            live.vxs("redact", "--yes", "/licence")
+            note(live, "no-room")
+            wait_until(lambda: not stores(copy_of(live, holder), "hunter2"), "the value is redacted")
+            wait_for_fetch(live, holder, "space")
+            for host in dead, live:
+                self.assertTrue(stores(copy_of(host, holder), "evidence"))
+            self.assertFalse(stores(copy_of(live, holder), "no-room"))
+            holder.history.rmdir()
+            note(live, "recovered", holder)
+
     def test_membership(self):
         with pool_with_holders(1) as (pool, holder):
             a, b = (pool.add(name, runs_etcd=False, aged=False) for name in ("host-a", "host-b"))

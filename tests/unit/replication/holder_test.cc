@@ -15,18 +15,19 @@ TEST(CopyAllowance, FloodingHostCannotEvictASmallerCopy) {
                                    {"flood", {900 * kCopyMiB, ~std::uint64_t{0}}}},
                         .limit = 1000 * kCopyMiB,
                         .free_bytes = ~std::uint64_t{0}};
-  EXPECT_GE(space.allowance("dead"), 100 * kCopyMiB);
-  EXPECT_GT(space.allowance("flood"), 800 * kCopyMiB);
-  EXPECT_LT(space.allowance("flood"), 900 * kCopyMiB);
+  EXPECT_GE(space.allowance("dead").bytes, 100 * kCopyMiB);
+  EXPECT_GT(space.allowance("flood").bytes, 800 * kCopyMiB);
+  EXPECT_LT(space.allowance("flood").bytes, 900 * kCopyMiB);
 }
 
 TEST(CopyAllowance, FullDiskStopsGrowthButKeepsTheLastChanges) {
   const CopySpace space{
       .copies = {{"large", {500 * kCopyMiB, 500 * kCopyMiB}}, {"small", {kCopyMiB, kCopyMiB}}},
       .reserved_bytes = 2000 * kCopyMiB};
-  EXPECT_EQ(space.allowance("large"), kProtectedCopyBytes);
-  EXPECT_EQ(space.allowance("small"), kCopyMiB);
-  EXPECT_EQ(space.allowance("new"), 0U);
+  EXPECT_EQ(space.allowance("large").bytes, kProtectedCopyBytes);
+  EXPECT_EQ(space.allowance("small").bytes, kProtectedCopyBytes);
+  EXPECT_TRUE(space.allowance("small").is_frozen);
+  EXPECT_EQ(space.allowance("new").bytes, 0U);
 }
 
 TEST(CopyAllowance, CopiesSettleWithinTheLimitAndTheReserve) {
@@ -39,7 +40,8 @@ TEST(CopyAllowance, CopiesSettleWithinTheLimitAndTheReserve) {
       if (round < 10) space.copies[std::to_string(round)].wanted_bytes = kCopyMiB << random() % 13;
       for (auto& [host, copy] : space.copies) {
         space.free_bytes = disk - used;
-        const std::uint64_t bytes = std::min(copy.wanted_bytes, space.allowance(host));
+        const auto [allowed, is_frozen] = space.allowance(host);
+        const std::uint64_t bytes = std::min(is_frozen ? copy.bytes : copy.wanted_bytes, allowed);
         ASSERT_TRUE(round < 13 || (bytes == copy.bytes && bytes != 0)) << seed;
         used += bytes - std::exchange(copy.bytes, bytes);
         ASSERT_LE(used, std::min(space.limit, disk - space.reserved_bytes)) << seed;
