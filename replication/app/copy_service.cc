@@ -232,7 +232,8 @@ Result<std::string> CopyService::search_copies(const std::string& vm) {
   const Clock::time_point deadline = Clock::now() + std::chrono::seconds(3);
   std::string hosts;
   for (const auto& [host, copy] : copies_.inventory()) {
-    if (!copy.is_complete || copy.is_stale || !copy.error.empty() || Clock::now() > deadline)
+    if (copy.offer.sharing == Sharing::kInMemory || !copy.is_complete || copy.is_stale ||
+        !copy.error.empty() || Clock::now() > deadline)
       continue;
     const auto lines = run_worker(CopyWorker::search(paths_.copy(host, false), vm),
                                   stop_.get_token(), std::chrono::seconds(1));

@@ -64,7 +64,10 @@ void CopySet::follow(const std::string& host, Copy& copy, const std::stop_token&
     if (!std::exchange(has_logged_failure, is_failing) && is_failing)
       spdlog::warn("cannot update the copy of {}: {}", host, result.error().text());
     const bool is_in_use = used_at && start < *used_at + HostFollower::kUnusedInMemory;
-    copy.is_ready = (entry.seq != 0 || (is_in_use && !copy.is_awaited)) &&
+    // The copy on disk of a host that has switched to memory lacks the recent changes.
+    const bool is_usable =
+        entry.seq != 0 && (entry.offer.sharing != Sharing::kInMemory || follower.is_in_memory());
+    copy.is_ready = (is_usable || (is_in_use && !copy.is_awaited)) &&
                     (!follower.has_more() || (copy.is_ready && copy.entry.seq != 0));
     copy.entry = std::move(entry);
     copy.result = std::move(result);

@@ -36,14 +36,14 @@ Result<void> HostFollower::run_round(const CopyPlan& plan,
   const bool is_holder = plan.policy && plan.policy->is_holder(context_.name);
   const Clock::duration unused = Clock::now() - used_at.value_or(started_at_);
   const bool is_in_use = used_at && unused < kUnusedInMemory;
-  is_in_memory_ =
-      !has_directory(false) && (has_directory(true) || (plan.avoids_disk && !is_holder));
+  is_in_memory_ = has_directory(true) || (plan.avoids_disk && !is_holder && !has_directory(false));
   VXS_TRY(apply_deletions(plan));
   VXS_TRY(delete_unused(plan, unused));
   if (!is_holder && !is_in_use && !has_directory(is_in_memory_)) return {};
 
   Result<void> result = follow_host(plan, is_in_use || has_directory(true));
-  if (!result && plan.policy && sharing_ != Sharing::kOptedOut && sharing_ != Sharing::kInMemory) {
+  if (!result && plan.policy && sharing_ != Sharing::kOptedOut &&
+      !(sharing_ == Sharing::kInMemory && is_in_memory_)) {
     std::optional<CopySurvey> fresh;
     if (is_in_use && !has_directory(is_in_memory_) && unused < kCopyPollInterval) {
       fresh = survey_copies(*plan.policy, context_.open, stop_, {host_});
@@ -53,13 +53,14 @@ Result<void> HostFollower::run_round(const CopyPlan& plan,
       result = fetched;
   }
   const bool has_lost_host = std::exchange(was_following_, result.has_value()) && !result;
-  if (entry().bytes != 0 &&
-      (has_lost_host || (Clock::now() >= next_maintenance_ && needs_maintenance(options(plan))))) {
+  for (const bool is_in_memory : {false, true}) {
+    if (describe_copy(context_.paths, host_, is_in_memory).bytes == 0) continue;
+    const CopyOptions copy = options(plan, is_in_memory);
+    if (!has_lost_host && (Clock::now() < next_maintenance_ || !needs_maintenance(copy))) continue;
     const auto maintained =
-        context_.slots.run(stop_, [&] { return run(CopyWorker::maintain(options(plan))); });
+        context_.slots.run(stop_, [&] { return run(CopyWorker::maintain(copy)); });
     // Limits the cost of a copy that cannot be repaired or shrunk.
-    if (needs_maintenance(options(plan)))
-      next_maintenance_ = Clock::now() + std::chrono::minutes(1);
+    if (needs_maintenance(copy)) next_maintenance_ = Clock::now() + std::chrono::minutes(1);
     VXS_TRY(maintained);
   }
   return result;
@@ -72,9 +73,9 @@ CopyEntry HostFollower::entry() const {
   return entry;
 }
 
-CopyOptions HostFollower::options(const CopyPlan& plan) const {
-  const Allowance allowance = (is_in_memory_ ? plan.in_memory : plan.on_disk).allowance(host_);
-  return {.repository = repository(),
+CopyOptions HostFollower::options(const CopyPlan& plan, bool is_in_memory) const {
+  const Allowance allowance = (is_in_memory ? plan.in_memory : plan.on_disk).allowance(host_);
+  return {.repository = context_.paths.copy(host_, is_in_memory),
           .run_directory = context_.paths.in_memory(),
           .host = host_,
           .max_bytes = std::max<std::uint64_t>(allowance.bytes, 1),
@@ -99,11 +100,12 @@ Result<void> HostFollower::apply_deletions(const CopyPlan& plan) {
 
 Result<void> HostFollower::delete_older_than(CopyGeneration generation) {
   if (generation <= generation_) return {};
+  const bool was_on_disk = has_directory(false);
   for (const bool is_in_memory : {false, true}) {
     if (has_directory(is_in_memory)) spdlog::info("deleting the copy of {}", host_);
     VXS_TRY(delete_copy(context_.paths.copy(host_, is_in_memory)));
   }
-  VXS_TRY(write_generation(repository(), generation));
+  VXS_TRY(write_generation(context_.paths.copy(host_, is_in_memory_ && !was_on_disk), generation));
   generation_ = generation;
   return {};
 }
@@ -130,11 +132,13 @@ Result<void> HostFollower::follow_host(const CopyPlan& plan, bool is_in_use) {
                   .and_then(parse_offer));
   sharing_ = offer.sharing;
   const bool is_holder = plan.policy->is_holder(context_.name);
-  if ((sharing_ == Sharing::kOptedOut || sharing_ == Sharing::kInMemory) &&
-      (has_directory(false) || (is_holder && generation_ == 0))) {
+  if (sharing_ == Sharing::kOptedOut && (has_directory(false) || (is_holder && generation_ == 0))) {
     // The new generation reaches the holders that are away, even if the host dies first.
-    VXS_TRY(is_holder ? delete_older_than(generation_ + 1) : delete_copy(repository()));
+    VXS_TRY(is_holder ? delete_older_than(generation_ + 1)
+                      : delete_copy(context_.paths.copy(host_, false)));
   }
+  // Like the host, a holder keeps the history from before a switch to memory.
+  if (sharing_ == Sharing::kInMemory && !is_in_use) return {};
   is_in_memory_ =
       sharing_ == Sharing::kInMemory || (plan.avoids_disk && !is_holder && !has_directory(false));
   if (!is_in_memory_ || sharing_ == Sharing::kOptedOut)
@@ -147,7 +151,7 @@ Result<void> HostFollower::follow_host(const CopyPlan& plan, bool is_in_use) {
     return not_found(host_ + " has no history", "run 'vxs status' on that host");
   if (is_in_memory_ && !is_in_use) return {};
   VXS_TRY(fetch(plan, member, offer.state));
-  fetch_earlier(plan);
+  if (sharing_ != Sharing::kInMemory) fetch_earlier(plan);
   return {};
 }
 
@@ -178,7 +182,7 @@ Result<void> HostFollower::follow_holders(const CopyPlan& plan, const CopySurvey
 
 Result<void> HostFollower::fetch(const CopyPlan& plan, const Member& peer,
                                  const SourceState& state) {
-  const CopyOptions copy = options(plan);
+  const CopyOptions copy = options(plan, is_in_memory_);
   if (!check_copy(copy, state)) return {};
   if (copy.max_bytes == 1) {
     return rejected(

@@ -51,8 +51,7 @@ class HostFollower {
   [[nodiscard]] bool has_more() const { return has_more_; }
 
  private:
-  [[nodiscard]] std::string repository() const { return context_.paths.copy(host_, is_in_memory_); }
-  [[nodiscard]] CopyOptions options(const CopyPlan& plan) const;
+  [[nodiscard]] CopyOptions options(const CopyPlan& plan, bool is_in_memory) const;
   [[nodiscard]] bool has_directory(bool is_in_memory) const;
   [[nodiscard]] Result<void> apply_deletions(const CopyPlan& plan);
   [[nodiscard]] Result<void> delete_older_than(CopyGeneration generation);

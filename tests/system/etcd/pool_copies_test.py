@@ -263,11 +263,18 @@ class Copies(unittest.TestCase):
                 note(host, "volatile")
             wait_for_state(a, holder, "in_memory")
             self.assertFalse(memory_copy_of(a, holder).exists())
+            self.assertNotIn("host-a", query(holder, "sweb1"))
             for host, reader in (a, holder), (a, b), (b, a):
                 wait_for_fetch(host, reader)
+                self.assertTrue(memory_copy_of(host, reader).exists())
                 wait_until(lambda: has_value(memory_copy_of(host, reader), "volatile"), "the copy is current")
-                self.assertFalse(copy_of(host, reader).exists())
+                self.assertEqual(copy_of(host, reader).exists(), reader is holder)
             self.assertEqual(problems(b), "")
+            self.assertTrue(has_value(copy_of(a, holder), "on-disk"))
+            self.assertEqual(list(copy_of(a, holder).glob("vxenstored/earlier/*")), [])
+            self.assertFalse(stores(copy_of(a, holder), "volatile"))
+            pool.administer("copies", "--delete", "host-a")
+            wait_until(lambda: not copy_of(a, holder).exists(), "the copy on disk is deleted")
 
     def test_faults(self):
         with pool_with_holders(4) as (pool, good, no_git, no_space, no_directory):
