@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/directories.hh"
@@ -93,9 +94,14 @@ Result<void> CopyService::read_policy() {
   if (!etcd_) etcd_ = VXS_TRY(connect(options_.etcd));
   // The last known policy applies during an outage of etcd, which the mirror reports.
   Result<CopyPolicy> policy = read_copy_policy(*etcd_);
-  if (!policy) policy = get(&State::policy);
+  const bool is_current = policy.has_value();
+  if (is_current) admitted_ = policy->machines;
+  // This machine was removed, so it will not learn of any other removal.
+  if (!is_current && policy.error().code == EACCES) admitted_.clear();
+  if (!is_current) policy = get(&State::policy);
   if (!policy) return {};
   set(&State::policy, policy);
+  set(&State::is_policy_current, is_current);
   if (!tunnels_ && policy->holders.empty()) return {};
   if (!tunnels_) {
     const TunnelOptions tunnel{.host = options_.name,
@@ -104,7 +110,8 @@ Result<void> CopyService::read_policy() {
     tunnels_ = VXS_TRY(start_tunnels(tunnel));
     set(&State::tunnels, tunnels_.get());
   }
-  tunnels_->set_members(policy->machines);
+  if (!is_current) apply_removals(*policy);
+  tunnels_->set_members(admitted_);
   if (policy->is_holder(options_.name)) {
     for (const std::string& host : known_hosts()) copies_.add(host);
   }
@@ -113,8 +120,24 @@ Result<void> CopyService::read_policy() {
   return tunnels_->listen(self->address, false);
 }
 
+/// A holder may still reach etcd. It may also have been removed, so it cannot admit a machine.
+void CopyService::apply_removals(const CopyPolicy& policy) {
+  for (const Member& holder : policy.holders) {
+    if (holder.name == options_.name || admitted_.empty()) continue;
+    const auto reply =
+        read_text_reply(open(holder, std::string(kMachinesRequest), stop_.get_token()));
+    if (!reply) continue;
+    const auto names = split_lines(*reply);
+    std::erase_if(admitted_, [&](const Member& machine) {
+      return std::ranges::count(names, machine.name) == 0;
+    });
+  }
+}
+
 void CopyService::reload_config() {
   auto files = config::read_config_files(options_.config, false);
+  // A file that is being written may lack an opt-out or a larger limit.
+  if (files && std::exchange(last_files_, *files) != *files) return;
   if (!files || files->empty() || *files == get(&State::config).files) return;
   Options changed = options_;
   changed.files = *std::move(files);
@@ -203,6 +226,13 @@ Result<Upstream> CopyService::serve(std::string_view request) {
   if (verb == kListRequest) return text_reply(format_inventory(copies_.inventory()));
   if (verb == kOfferRequest)
     return text_reply(format_offer(own_.describe(get(&State::config)).offer));
+  if (verb == kMachinesRequest) {
+    if (!get(&State::is_policy_current)) return rejected(options_.name + " cannot read etcd");
+    const CopyPolicy policy = VXS_TRY(get(&State::policy));
+    std::string names;
+    for (const Member& machine : policy.machines) names += machine.name + '\n';
+    return text_reply(std::move(names));
+  }
 
   const bool is_busy = ++servers_ > kMaxServingWorkers;
   std::shared_ptr<void> slot(nullptr, [this](void* /*unused*/) { --servers_; });

@@ -41,6 +41,7 @@ class CopyService {
   struct State {
     config::Config config;
     Result<CopyPolicy> policy;
+    bool is_policy_current = false;  ///< the last read succeeded
     CopySurvey survey{};
     std::optional<std::uint64_t> etcd_growth{};  ///< the disk space that etcd may still need
     std::vector<std::string> local_hosts{};
@@ -66,6 +67,7 @@ class CopyService {
   Result<void> plan_copies();
   Result<void> answer_queries();
 
+  void apply_removals(const CopyPolicy& policy);
   void reload_config();
   [[nodiscard]] std::set<std::string> known_hosts() const;
   Result<Upstream> open(const Member& peer, const std::string& request,
@@ -83,6 +85,8 @@ class CopyService {
   mutable std::condition_variable_any started_;
   std::stop_source stop_;
   std::unique_ptr<Etcd> etcd_;           ///< for read_policy()
+  std::vector<Member> admitted_;         ///< for read_policy(): the machines that may fetch
+  config::ConfigFiles last_files_;       ///< for reload_config()
   Clock::time_point next_etcd_check_{};  ///< for survey_holders()
   std::atomic<int> servers_ = 0;         ///< the workers that serve other machines
   OwnHistory own_;

@@ -20,6 +20,8 @@ inline constexpr std::string_view kFetchRequest = "fetch";
 inline constexpr std::string_view kViewRequest = "view";
 /// Replies with the hosts whose current copy lacks the named VM, one per line.
 inline constexpr std::string_view kSearchRequest = "search";
+/// Replies with the machines of the pool, one per line. Fails unless etcd has just confirmed them.
+inline constexpr std::string_view kMachinesRequest = "machines";
 
 enum class Sharing : std::uint8_t {
   kShared,

@@ -3,11 +3,14 @@
 
 import contextlib
 import json
+import multiprocessing
 import os
+import select
 import shutil
 import signal
 import socket
 import unittest
+from urllib.parse import urlsplit
 
 from simulated_host import MIB, has_exited, run, wait_until
 from simulated_pool import SimulatedPool, skip_without_etcd
@@ -87,6 +90,34 @@ def restart_with_git(machine, script):
 
 def children(pid):
     return run("pgrep", "--parent", pid, check=False).stdout.split()
+
+
+@contextlib.contextmanager
+def relay_to(url):
+    """Yields another URL for the same server."""
+    server = urlsplit(url)
+
+    def relay():
+        peers = {}
+        while True:
+            for each in select.select([listener, *peers], [], [])[0]:
+                if each is listener:
+                    near, far = each.accept()[0], socket.create_connection((server.hostname, server.port))
+                    peers |= {near: far, far: near}
+                    continue
+                with contextlib.suppress(OSError):
+                    if data := each.recv(1 << 16):
+                        peers[each].sendall(data)
+                        continue
+                del peers[each]
+    with socket.create_server((server.hostname, 0)) as listener:
+        process = multiprocessing.get_context("fork").Process(target=relay)
+        process.start()
+        try:
+            yield f"https://{server.hostname}:{listener.getsockname()[1]}"
+        finally:
+            process.kill()
+            process.join()
 
 
 @contextlib.contextmanager
@@ -232,6 +263,21 @@ class Copies(unittest.TestCase):
             self.assertFalse((holder.copies / "host-c.git").exists())
             self.assertFalse(stores(copy_of(a, b), "confidential"))
             self.assertIn("not a member", query(holder, "f../history"))
+
+    def test_cut_off_from_etcd(self):
+        with pool_with_holders(1) as (pool, holder):
+            a = pool.add("host-a", runs_etcd=False, aged=False, start=False)
+            reader = pool.add("reader", witness=True, runs_etcd=False)
+            with relay_to(pool.url) as url:
+                a.replication["etcd"] = [url]
+                a.boot()
+                a.start()
+                wait_for_fetch(a, reader)
+            pool.remove("reader")
+            wait_for_fetch(a, reader, "host-a rejected")
+            pool.stop_etcd()
+            note(a, "during-the-outage", holder)
+            self.assertFalse(stores(copy_of(a, reader), "during-the-outage"))
 
     def test_hung_transfer(self):
         with pool_with_holders(1) as (pool, holder):
