@@ -115,7 +115,8 @@ Result<void> HostFollower::delete_unused(const CopyPlan& plan, Clock::duration u
   if (unused < kUnusedOnDisk || !plan.policy || plan.policy->is_holder(context_.name)) return {};
   // This may be a former holder, with the last copy of a dead host.
   for (const auto& [holder, copy] : copies_elsewhere(plan.survey, host_, context_.name)) {
-    if (copy.is_complete && (!copy.is_stale || copy.seq >= entry().seq))
+    if (copy.is_complete && copy.earlier >= entry().earlier &&
+        (!copy.is_stale || copy.seq >= entry().seq))
       return delete_copy(context_.paths.copy(host_, false));
   }
   return {};

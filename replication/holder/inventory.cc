@@ -25,7 +25,8 @@ std::string_view sharing_name(Sharing sharing) {
 
 std::string format_offer(const Offer& offer) {
   return fmt::format("sharing={} stamp={} age-us={}", sharing_name(offer.sharing),
-                     offer.state.stamp.empty() ? "-" : offer.state.stamp, offer.state.age_us);
+                     offer.state.stamp.empty() ? "-" : offer.state.stamp,
+                     std::min(offer.state.age_us, kMaxPeerNumber));
 }
 
 Result<Offer> parse_offer(std::string_view text) {

@@ -5,6 +5,7 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <unistd.h>
 #include <cstdio>
 #include <exception>
 
@@ -92,6 +93,7 @@ int run_worker(const std::vector<std::string>& words) {
   }
   // A source also waits while its follower verifies, indexes and compacts.
   arguments.add("timeout-ms", command == "serve" ? "300000" : "60000");
+  ::closefrom(STDERR_FILENO + 1);  // gRPC sets close-on-exec only after it has created a socket.
   Channel channel(STDIN_FILENO, std::chrono::milliseconds(arguments.number("timeout-ms")));
   (void)::fcntl(STDIN_FILENO, F_SETFL, 0);  // Git needs a blocking socket.
   (void)daemon::boot_id();                  // Its file is about to become inaccessible.

@@ -58,6 +58,9 @@ TEST(CopyInventory, RejectsHostileEntries) {
   EXPECT_FALSE(parse_inventory(format_inventory({{"../vxenstored/history", copy}})));
   EXPECT_FALSE(parse_inventory(format_inventory({{"a", {.error = "\x1b[2J"}}})));
   EXPECT_FALSE(parse_inventory(format_inventory({{"a", {.generation = ~CopyGeneration{0}}}})));
+  // One host's dates must not invalidate the whole list.
+  EXPECT_TRUE(
+      parse_inventory(format_inventory({{"a", {.offer = {.state = {.age_us = INT64_MAX}}}}})));
   EXPECT_FALSE(parse_offer("sharing=future stamp=a1 age-us=5"));
 }
 
