@@ -96,8 +96,7 @@ Result<void> CopyService::read_policy() {
   Result<CopyPolicy> policy = read_copy_policy(*etcd_);
   const bool is_current = policy.has_value();
   if (is_current) admitted_ = policy->machines;
-  // This machine was removed, so it will not learn of any other removal.
-  if (!is_current && policy.error().code == EACCES) admitted_.clear();
+  const bool is_denied = !is_current && policy.error().code == EACCES;
   if (!is_current) policy = get(&State::policy);
   if (!policy) return {};
   set(&State::policy, policy);
@@ -110,8 +109,9 @@ Result<void> CopyService::read_policy() {
     tunnels_ = VXS_TRY(start_tunnels(tunnel));
     set(&State::tunnels, tunnels_.get());
   }
-  if (!is_current) apply_removals(*policy);
-  tunnels_->set_members(admitted_);
+  const bool is_informed = is_current || apply_removals(*policy);
+  // A removed machine will not learn of any other removal.
+  tunnels_->set_members(is_denied && !is_informed ? std::vector<Member>() : admitted_);
   if (policy->is_holder(options_.name)) {
     for (const std::string& host : known_hosts()) copies_.add(host);
   }
@@ -121,17 +121,21 @@ Result<void> CopyService::read_policy() {
 }
 
 /// A holder may still reach etcd. It may also have been removed, so it cannot admit a machine.
-void CopyService::apply_removals(const CopyPolicy& policy) {
+/// Returns false if no holder has replied.
+bool CopyService::apply_removals(const CopyPolicy& policy) {
+  bool has_reply = false;
   for (const Member& holder : policy.holders) {
-    if (holder.name == options_.name || admitted_.empty()) continue;
+    if (holder.name == options_.name) continue;
     const auto reply =
         read_text_reply(open(holder, std::string(kMachinesRequest), stop_.get_token()));
     if (!reply) continue;
+    has_reply = true;
     const auto names = split_lines(*reply);
     std::erase_if(admitted_, [&](const Member& machine) {
       return std::ranges::count(names, machine.name) == 0;
     });
   }
+  return has_reply;
 }
 
 void CopyService::reload_config() {

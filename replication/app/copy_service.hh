@@ -67,7 +67,7 @@ class CopyService {
   Result<void> plan_copies();
   Result<void> answer_queries();
 
-  void apply_removals(const CopyPolicy& policy);
+  bool apply_removals(const CopyPolicy& policy);
   void reload_config();
   [[nodiscard]] std::set<std::string> known_hosts() const;
   Result<Upstream> open(const Member& peer, const std::string& request,

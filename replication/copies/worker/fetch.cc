@@ -38,7 +38,6 @@ class Fetcher {
     if (policy.converges && is_current_ && !has_head()) record_.stamps.clear();
     if (record_.maintained_us == 0) record_.maintained_us = copy_.clock().system_us();
     if (standing != Standing::kUseless && !manifest_.epochs.empty()) {
-      VXS_TRY(copy_.drop(copy_.select_expired(copy_.epochs(), copy_.sizes(), false)));
       if (!copy_.may_fetch()) {
         return rejected("the remaining disk space is reserved for etcd and this machine's own data",
                         "free some space, or change copies-dir");

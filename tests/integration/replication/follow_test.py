@@ -158,6 +158,18 @@ class Following(CopyTest):
         self.assertEqual([self.copy.error(None, search=name) for name in ("aged175", "other")], ["", "absent\n"])
         self.take_over(self.copy)
 
+    def test_guest_cannot_make_git_refuse_the_history(self):
+        self.start()
+        self.converge()
+        guest = self.host.start_vm("<a>\n\n@ 1 +0000 <")
+        deep = "/".join("a" * 1500)
+        for name in ".git", "git~1", "GITMOD~1", ".gitmodules", "..", "-", "@", "HEAD", "x" * 3000, "a/" * 900 + "b":
+            guest.call(Type.WRITE, f"{guest.home}/data/{name}", "\0\n\ngpgsig \xff", check=False)
+        self.host.write("/" + deep, "bottom")
+        self.converge()
+        self.host.end_epoch()
+        self.converge()
+
     def test_idle_copy_is_confirmed_without_writes(self):
         def files():
             return {path: path.stat().st_mtime_ns for path in self.copy.history.rglob("*")}

@@ -3,16 +3,13 @@
 
 import contextlib
 import json
-import multiprocessing
 import os
-import select
 import shutil
 import signal
 import socket
 import unittest
-from urllib.parse import urlsplit
 
-from simulated_host import MIB, has_exited, run, wait_until
+from simulated_host import HOUR, MIB, has_exited, run, wait_until
 from simulated_pool import SimulatedPool, skip_without_etcd
 from wire_client import TIMEOUT
 
@@ -90,34 +87,6 @@ def restart_with_git(machine, script):
 
 def children(pid):
     return run("pgrep", "--parent", pid, check=False).stdout.split()
-
-
-@contextlib.contextmanager
-def relay_to(url):
-    """Yields another URL for the same server."""
-    server = urlsplit(url)
-
-    def relay():
-        peers = {}
-        while True:
-            for each in select.select([listener, *peers], [], [])[0]:
-                if each is listener:
-                    near, far = each.accept()[0], socket.create_connection((server.hostname, server.port))
-                    peers |= {near: far, far: near}
-                    continue
-                with contextlib.suppress(OSError):
-                    if data := each.recv(1 << 16):
-                        peers[each].sendall(data)
-                        continue
-                del peers[each]
-    with socket.create_server((server.hostname, 0)) as listener:
-        process = multiprocessing.get_context("fork").Process(target=relay)
-        process.start()
-        try:
-            yield f"https://{server.hostname}:{listener.getsockname()[1]}"
-        finally:
-            process.kill()
-            process.join()
 
 
 @contextlib.contextmanager
@@ -266,18 +235,32 @@ class Copies(unittest.TestCase):
 
     def test_cut_off_from_etcd(self):
         with pool_with_holders(1) as (pool, holder):
-            a = pool.add("host-a", runs_etcd=False, aged=False, start=False)
-            reader = pool.add("reader", witness=True, runs_etcd=False)
-            with relay_to(pool.url) as url:
-                a.replication["etcd"] = [url]
-                a.boot()
-                a.start()
-                wait_for_fetch(a, reader)
-            pool.remove("reader")
-            wait_for_fetch(a, reader, "host-a rejected")
+            a, b = (pool.add(name, runs_etcd=False, aged=False) for name in ("host-a", "host-b"))
+            wait_for_fetch(a, b)
+            wait_for_fetch(b, a)
+            pool.etcdctl("role", "revoke-permission", "host-a", "--prefix", "/vxs/")
+            pool.remove("host-b")
+            wait_for_fetch(a, b, "host-a rejected")
+            wait_for_fetch(b, a, "host-b rejected")
             pool.stop_etcd()
             note(a, "during-the-outage", holder)
-            self.assertFalse(stores(copy_of(a, reader), "during-the-outage"))
+            self.assertFalse(stores(copy_of(a, b), "during-the-outage"))
+
+    def test_max_age(self):
+        with pool_with_holders(1) as (pool, holder):
+            clock = {name: holder.environment[name] for name in ("LD_PRELOAD", "FAKE_CLOCK_FILE", "ASAN_OPTIONS")}
+            expiring, lasting = (pool.add(name, runs_etcd=False, aged=False, max_age=age)
+                                 for name, age in (("expiring", "1h"), ("lasting", "30d")))
+            for host in expiring, lasting:
+                note(host, "personal-data", holder)
+                wait_for_state(host, holder, "current")
+                host.cut_power()
+            holder.stop()
+            pool.stop_etcd()
+            holder.advance(2 * HOUR)
+            holder.start(**clock)
+            wait_until(lambda: not list(copy_of(expiring, holder).glob("objects/pack/*")), "the copy has expired")
+            self.assertTrue(stores(copy_of(lasting, holder), "personal-data"))
 
     def test_hung_transfer(self):
         with pool_with_holders(1) as (pool, holder):
