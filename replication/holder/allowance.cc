@@ -27,7 +27,8 @@ std::uint64_t fair_share(const std::vector<std::uint64_t>& demands, std::uint64_
                          std::uint64_t total) {
   for (std::size_t i = 0; i < demands.size(); total -= demands[i++]) {
     const std::uint64_t equal_share = total / (demands.size() - i);
-    if (demands[i] > equal_share) return std::min(own, equal_share);
+    // Without the extra room, a guest's burst would evict all older changes from a small copy.
+    if (demands[i] > equal_share) return std::min(own + equal_share / demands.size(), equal_share);
   }
   return own + total / demands.size();
 }

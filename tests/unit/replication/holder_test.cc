@@ -20,6 +20,13 @@ TEST(CopyAllowance, FloodingHostCannotEvictASmallerCopy) {
   EXPECT_LT(space.allowance("flood").bytes, 900 * kCopyMiB);
 }
 
+TEST(CopyAllowance, HostWithoutACopyLeavesRoomForABurst) {
+  const CopySpace space{.copies = {{"small", {kCopyMiB, kCopyMiB}}, {"unreachable", {}}},
+                        .limit = 1000 * kCopyMiB,
+                        .free_bytes = ~std::uint64_t{0}};
+  EXPECT_GT(space.allowance("small").bytes, 400 * kCopyMiB);
+}
+
 TEST(CopyAllowance, FullDiskStopsGrowthButKeepsTheLastChanges) {
   const CopySpace space{
       .copies = {{"large", {500 * kCopyMiB, 500 * kCopyMiB}}, {"small", {kCopyMiB, kCopyMiB}}},
