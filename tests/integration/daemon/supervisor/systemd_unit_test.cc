@@ -123,8 +123,8 @@ TEST(Units, HaveLowSecurityExposure) {
       {"vxenstored", change_user + " CAP_SYS_RESOURCE"},
       {"vxenstored-archive", "CAP_CHOWN CAP_DAC_READ_SEARCH CAP_SETGID CAP_SETUID"},
       {"vxenstored-exporter", "CAP_DAC_READ_SEARCH"},
-      {"vxenstored-ha", change_user},
-      {"vxenstored-replicate", "CAP_DAC_OVERRIDE"},
+      {"vxenstored-ha", change_user + " CAP_DAC_READ_SEARCH CAP_SETPCAP"},
+      {"vxenstored-replicate", change_user + " CAP_DAC_READ_SEARCH CAP_SETPCAP"},
       {"vxenstored-web", "CAP_DAC_READ_SEARCH"}};
   const support::TempDir dir;
   std::size_t services = 0;
