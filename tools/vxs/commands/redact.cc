@@ -44,6 +44,7 @@ constexpr const char* kCompletionMessage =
     "  other paths  copies of a value in nodes that do not match: '{vxs} log --value TEXT' finds "
     "them\n"
     "  clones       and backups of the history: delete them, and clone again\n"
+    "  pool copies  until each machine's next fetch; a removed machine keeps its copies\n"
     "  archives     delete the branches that contain it, then run 'git gc --prune=now'\n"
     "  other files  trace files, exports, reports, poison requests and replicas in etcd\n";
 
