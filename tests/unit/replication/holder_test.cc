@@ -1,9 +1,12 @@
 #include <gtest/gtest.h>
 
+#include <filesystem>
 #include <random>
 
 #include "replication/holder/allowance.hh"
+#include "replication/holder/host_follower.hh"
 #include "replication/holder/inventory.hh"
+#include "tests/support/temp_dir.hh"
 
 namespace vxs::replication {
 namespace {
@@ -55,6 +58,30 @@ TEST(CopyAllowance, CopiesSettleWithinTheLimitAndTheReserve) {
       }
     }
   }
+}
+
+TEST(CopyOnDemand, ExpiresOnlyIfAHolderHasEverything) {
+  const support::TempDir dir;
+  FollowerContext context{"reader", {dir.path() / "socket", dir.path() / "copies"}, {}};
+  const std::string copy = context.paths.copy("dead", false);
+  const std::string in_memory = context.paths.copy("dead", true);
+  std::filesystem::create_directories(copy + "/vxenstored/earlier/1");
+  std::filesystem::create_directories(in_memory);
+  const CopyPolicy policy{.holders = {{.name = "holder", .address = {}}}};
+  const auto survives = [&](std::chrono::minutes unused, const CopyEntry& held) {
+    CopyPlan plan{.policy = policy, .survey = {.policy = policy}};
+    plan.survey.inventories.emplace("holder", Inventory{{"dead", held}});
+    (void)HostFollower(context, "dead", {}).run_round(plan, HostFollower::Clock::now() - unused);
+    return std::filesystem::exists(copy);
+  };
+  const CopyEntry everything{.earlier = 1, .is_complete = true};
+  EXPECT_TRUE(survives(HostFollower::kUnusedInMemory / 2, everything));
+  EXPECT_TRUE(std::filesystem::exists(in_memory));
+  EXPECT_TRUE(survives(HostFollower::kUnusedInMemory, everything));
+  EXPECT_FALSE(std::filesystem::exists(in_memory));
+  EXPECT_TRUE(survives(HostFollower::kUnusedOnDisk, {.earlier = 1}));
+  EXPECT_TRUE(survives(HostFollower::kUnusedOnDisk, {.is_complete = true}));
+  EXPECT_FALSE(survives(HostFollower::kUnusedOnDisk, everything));
 }
 
 TEST(CopyInventory, RejectsHostileEntries) {
