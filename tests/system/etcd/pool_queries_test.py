@@ -1,6 +1,7 @@
 """`vxs --host` and the pool-wide `vxs why`, on aged hosts with real etcd and real fetches."""
 
 import json
+import re
 import select
 import shutil
 import signal
@@ -84,6 +85,8 @@ class Migrations(PoolTest):
             vm.fail_to_migrate(b)
             vm.migrate(b)
             vm.migrate(a)
+        Vm(a, "clone", "xenopsd").migrate(b)
+        Vm(b, "clone", "xenopsd")
         renamed = Vm(a, "old-name")
         renamed.migrate(b)
         b.write(f"{renamed.guest.home}/name", "new-name")
@@ -99,18 +102,31 @@ class Migrations(PoolTest):
                     self.expect_events(host, operand, "start a, finding b, migration b, migration a")
             for name in ("old-name", "new-name"):
                 self.expect_events(host, name, "start a, migration b")
+        self.expect(a, "why clone", 0, "migrated from a to b.*ambiguous")
         self.expect_events(a, "twin", "start a, namesake b")
         self.expect_events(c, "twin", "start b, namesake a")
         self.expect(a, "why aged180 --at 1h", 0, "was destroyed")
         self.expect(a, "why nothing", 5, "searched 3 other hosts.*cannot find VM")
         self.expect(a, "--host a why web1", 0, r"^web1--migratedaway \(dom1\) migrated out")
 
+        for number in (1, 2):
+            (disk := b.dir / f"disks/web{number}").parent.mkdir(exist_ok=True)
+            disk.touch()
+            b.replicate("lock", "attach", disk, "--device", number, "--domid", web.guest.domid, "--vm", "web1",
+                        "--uuid", web.uuid)
         b.cut_power()
         story = (r"^web1 \(dom\d+\) on b .*vif0.* started on a as dom1 .* migrated from a to b .* on b: "
                  r".*mapping shared.* b has been silent or out of reach since 2")
         for host in (a, c):
             self.expect(host, "why web1", 1, story)
             self.expect(host, f"why {idle.uuid}", 5, r"^idle \(dom1\) on b was last seen running(?!.*destroyed)")
+        self.expect(a, re.search(r"(--host b log \S+)'", vxs(a, "why", "web1").text)[1], 0, "mapping shared")
+        self.expect(c, "why", 0, "No problems.*only this host")
+        self.expect(a, "why idle --at 1s", 5, "was last seen running")
+        c.replicate("pool", "release", "b", "--already-fenced")
+        for host in (a, c):
+            self.expect(host, "why web1", 1, "released by force: host=b vm=web1 disk=name-web1 .*@c .*name-web2")
+        self.assertNotIn("by force", vxs(a, "why", "idle").text)
         self.pool.remove("b")
         self.expect(a, "why web1", 1, story)
         self.pool.stop_etcd()
@@ -145,6 +161,43 @@ class Clocks(PoolTest):
                          [(before[0]["as_of_time"], before[0]["verdict"], True)])
         self.expect(a, "--host b log -n 1", 0, "the copy of b is 5.* h old")
 
+    def test_lasting_offset(self):
+        a, b = self.pool.add("a"), self.pool.add("b", start=False)
+        b.step_clock(HOUR + HOUR // 120)
+        b.boot()
+        b.start(**{name: b.environment[name] for name in ("LD_PRELOAD", "ASAN_OPTIONS", "FAKE_CLOCK_FILE")})
+        self.pool.administer("copies", "--enable")
+        vm = Vm(a, "web1")
+        for host in (b, a, b):
+            vm.migrate(host)
+        for host, other, direction in ((a, b, "ahead"), (b, a, "behind")):
+            catch_up(host, other)
+            self.expect_events(host, "web1", "start a, migration b, migration a, migration b")
+            self.expect(host, "why web1", 0, f"s old; its clock is 60 min {direction}")
+        b.cut_power()
+        self.expect(a, "why web1", 5, "was last seen running")
+
+
+class Stale(PoolTest):
+    def test_vm_that_started_after_the_end_of_a_copy(self):
+        a, b = self.pool.add("a"), self.pool.add("b", runs_etcd=False)
+        self.pool.administer("copies", "--enable")
+        Vm(a, "moved").destroy()
+        Vm(b, "restarted").destroy()
+        catch_up(a, b)
+        self.pool.etcdctl("put", "/vxs/pool/member/b", "address=192.0.2.1")
+        self.expect(a, "--host b log -n 1", 0, "out of reach")
+        for name in ("moved", "restarted"):
+            Vm(b, name)
+            self.expect(a, f"why {name}", 5, "the VM list shows this VM on b")
+
+        with open(a.dir / "config", "a") as config:
+            config.write("misspelt = 1\n")
+        self.expect(a, "pool copies", 0, "b a stale")
+        self.expect(a, "pool copies --delete b", 2, "misspelt")
+        self.pool.stop_etcd()
+        self.expect(a, "pool copies", 3, "b a stale")
+
 
 class Hosts(PoolTest):
     def test_hosts_that_cannot_be_seen_or_were_reinstalled(self):
@@ -156,10 +209,12 @@ class Hosts(PoolTest):
         Vm(b, "web1")
         Vm(a, "secret").migrate(private)
         self.expect(a, "--host b log", 3, "pool copies --enable")
+        self.assertRegex(vxs(a, "pool").text, "not copied.* pool copies --enable")
         self.expect(a, "why web1", 5, "could not search b.*pool copies --enable.*the VM list shows this VM on b")
 
         self.pool.administer("copies", "--enable")
         catch_up(a, b)
+        self.assertNotIn("not copied", vxs(a, "pool").text)
         self.expect(a, "--host typo log", 3, "typo.*hint:")
         self.expect(a, "--host private log", 3, "share-history")
         self.expect(a, "why secret", 5, "migrated away from a.*could not search private.*shows this VM on private")
@@ -188,8 +243,10 @@ class Hosts(PoolTest):
         self.expect(a, "--host b log -n 1", 0, "--host b~1 selects its previous history")
         self.expect(a, "--host b~1 read /aged/day --at aged", 0, "^35 .*b replaced this history")
         self.expect(a, "--host b~2 log", 3, "the oldest is --host b~1")
-        self.expect(b, "--host b~1 log", 3, "on another member")
-        self.expect(a, "why web1", 5, r"^web1 \(dom1\) on b~1 was last seen running")
+        for host in (a, b):
+            self.expect(host, "why web1", 5, r"^web1 \(dom1\) on b~1 was last seen running")
+        self.expect(b, "--host b~1 read /aged/day --at aged", 0, "^35 ")
+        self.expect(a, "--host a~1 log", 3, "no reachable holder has an earlier history")
 
 
 if __name__ == "__main__":
