@@ -62,7 +62,7 @@ TEST(CopyAllowance, CopiesSettleWithinTheLimitAndTheReserve) {
 
 TEST(CopyOnDemand, ExpiresOnlyIfAHolderHasEverything) {
   const support::TempDir dir;
-  FollowerContext context{"reader", {dir.path() / "socket", dir.path() / "copies"}, {}};
+  FollowerContext context{"reader", {dir.path() + "/socket", dir.path() + "/copies"}, {}};
   const std::string copy = context.paths.copy("dead", false);
   const std::string in_memory = context.paths.copy("dead", true);
   std::filesystem::create_directories(copy + "/vxenstored/earlier/1");
