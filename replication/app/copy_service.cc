@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/directories.hh"
@@ -99,9 +100,13 @@ Result<void> CopyService::read_policy() {
   if (!etcd_) etcd_ = VXS_TRY(connect(options_.etcd));
   // The last known policy applies during an outage of etcd, which the mirror reports.
   Result<CopyPolicy> policy = read_copy_policy(*etcd_);
-  if (!policy) policy = get(&State::policy);
+  const bool is_current = policy.has_value();
+  if (is_current) admitted_ = policy->machines;
+  const bool is_denied = !is_current && policy.error().code == EACCES;
+  if (!is_current) policy = get(&State::policy);
   if (!policy) return {};
   set(&State::policy, policy);
+  set(&State::is_policy_current, is_current);
   if (!tunnels_ && policy->holders.empty()) return {};
   if (!tunnels_) {
     const TunnelOptions tunnel{.host = options_.name,
@@ -110,7 +115,9 @@ Result<void> CopyService::read_policy() {
     tunnels_ = VXS_TRY(start_tunnels(tunnel));
     set(&State::tunnels, tunnels_.get());
   }
-  tunnels_->set_members(policy->machines);
+  const bool is_informed = is_current || apply_removals(*policy);
+  // A removed machine will not learn of any other removal.
+  tunnels_->set_members(is_denied && !is_informed ? std::vector<Member>() : admitted_);
   if (policy->is_holder(options_.name)) {
     for (const std::string& host : known_hosts()) {
       if (host != options_.name) copies_.add(host);
@@ -121,8 +128,28 @@ Result<void> CopyService::read_policy() {
   return tunnels_->listen(self->address, false);
 }
 
+/// A holder may still reach etcd. It may also have been removed, so it cannot admit a machine.
+/// Returns false if no holder has replied.
+bool CopyService::apply_removals(const CopyPolicy& policy) {
+  bool has_reply = false;
+  for (const Member& holder : policy.holders) {
+    if (holder.name == options_.name) continue;
+    const auto reply =
+        read_text_reply(open(holder, std::string(kMachinesRequest), stop_.get_token()));
+    if (!reply) continue;
+    has_reply = true;
+    const auto names = split_lines(*reply);
+    std::erase_if(admitted_, [&](const Member& machine) {
+      return std::ranges::count(names, machine.name) == 0;
+    });
+  }
+  return has_reply;
+}
+
 void CopyService::reload_config() {
   auto files = config::read_config_files(options_.config, false);
+  // A file that is being written may lack an opt-out or a larger limit.
+  if (files && std::exchange(last_files_, *files) != *files) return;
   if (!files || files->empty() || *files == get(&State::config).files) return;
   Options changed = options_;
   changed.files = *std::move(files);
@@ -211,6 +238,13 @@ Result<Upstream> CopyService::serve(std::string_view request) {
   if (verb == kListRequest) return text_reply(format_inventory(copies_.inventory()));
   if (verb == kOfferRequest)
     return text_reply(format_offer(own_.describe(get(&State::config)).offer));
+  if (verb == kMachinesRequest) {
+    if (!get(&State::is_policy_current)) return rejected(options_.name + " cannot read etcd");
+    const CopyPolicy policy = VXS_TRY(get(&State::policy));
+    std::string names;
+    for (const Member& machine : policy.machines) names += machine.name + '\n';
+    return text_reply(std::move(names));
+  }
 
   const bool is_busy = ++servers_ > kMaxServingWorkers;
   std::shared_ptr<void> slot(nullptr, [this](void* /*unused*/) { --servers_; });
@@ -240,7 +274,8 @@ Result<std::string> CopyService::search_copies(const std::string& vm) {
   const Clock::time_point deadline = Clock::now() + std::chrono::seconds(3);
   std::string hosts;
   for (const auto& [host, copy] : copies_.inventory()) {
-    if (!copy.is_complete || copy.is_stale || !copy.error.empty() || Clock::now() > deadline)
+    if (copy.offer.sharing == Sharing::kInMemory || !copy.is_complete || copy.is_stale ||
+        !copy.error.empty() || Clock::now() > deadline)
       continue;
     const auto lines = run_worker(CopyWorker::search(paths_.copy(host, false), vm),
                                   stop_.get_token(), std::chrono::seconds(1));

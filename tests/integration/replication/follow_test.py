@@ -158,6 +158,18 @@ class Following(CopyTest):
         self.assertEqual([self.copy.error(None, search=name) for name in ("aged175", "other")], ["", "absent\n"])
         self.take_over(self.copy)
 
+    def test_guest_cannot_make_git_refuse_the_history(self):
+        self.start()
+        self.converge()
+        guest = self.host.start_vm("<a>\n\n@ 1 +0000 <")
+        deep = "/".join("a" * 1500)
+        for name in ".git", "git~1", "GITMOD~1", ".gitmodules", "..", "-", "@", "HEAD", "x" * 3000, "a/" * 900 + "b":
+            guest.call(Type.WRITE, f"{guest.home}/data/{name}", "\0\n\ngpgsig \xff", check=False)
+        self.host.write("/" + deep, "bottom")
+        self.converge()
+        self.host.end_epoch()
+        self.converge()
+
     def test_idle_copy_is_confirmed_without_writes(self):
         def files():
             return {path: path.stat().st_mtime_ns for path in self.copy.history.rglob("*")}
@@ -195,13 +207,29 @@ class Following(CopyTest):
         self.assertEqual(self.copy.earlier(), [])
 
     def test_damage_at_the_source(self):
-        self.start(2)
-        self.converge()
-        self.host.shut_down()
-        for pack in self.host.history.glob("objects/pack/pack-2-*.pack"):
-            pack.write_bytes(bytes(100))
-        self.start()
-        self.converge()
+        for later_epochs in 0, 1:
+            self.setUp()
+            self.start(2)
+            self.host.write("/plan", "hunter2")
+            self.host.client.call(Type.RM, "/plan")
+            for _ in range(later_epochs):
+                self.host.end_epoch()
+            self.converge()
+            self.host.shut_down()
+            for pack in self.host.history.glob("objects/pack/pack-2-*.pack"):
+                pack.write_bytes(bytes(100))
+            self.start()
+            newcomer = self.machine()
+            self.converge(newcomer)
+            for copy, source in (self.copy, self.host), (self.copy, newcomer), (newcomer, self.copy):
+                copy.follow(source)
+                copy.verify()
+                self.assertEqual(copy.git("rev-parse", "main"), self.host.git("rev-parse", "main"))
+                self.assertIn("hunter2", copy.query("log", "/plan"))
+            self.host.redact()
+            for copy, source in (self.copy, self.host), (newcomer, self.copy):
+                self.converge(copy, source)
+                self.assertFalse(copy.holds("hunter2"))
 
     def test_standby_converges_without_fetching_everything(self):
         self.start(3)
@@ -211,8 +239,9 @@ class Following(CopyTest):
         self.host.shut_down()
         self.take_over(self.copy)
         self.converge(self.host, self.copy, converges=1)
-        self.assertEqual(self.host.earlier(), [])
-        self.assertTrue(self.host.holds("hunter2"), "the diverged epoch was rewound, and not replaced")
+        self.assertEqual(len(self.host.earlier()), 1, "the new leader has a gap where this host has records")
+        self.assertIn("hunter2", self.host.git("cat-file", "--batch-all-objects", "--batch"),
+                      "the diverged epoch was rewound, and not replaced")
         self.assertIn("has not applied a redaction", self.machine().error(self.copy, redact="/plan"))
         self.copy.redact()
         self.converge(self.host, self.copy, converges=1)
@@ -327,6 +356,17 @@ class Limits(CopyTest):
                 copy.verify()
         self.converge()
         self.assertEqual(self.copy.earlier() + reader.earlier(), [])
+
+    def test_full_disk_keeps_the_end_of_an_earlier_copy(self):
+        self.start()
+        self.host.work(300, 2000)
+        self.converge()
+        self.host.reinstall()
+        self.converge()
+        self.copy.maintain(max_bytes=200 * KIB, frozen=1)
+        self.assertEqual(len(self.copy.earlier()), 1)
+        self.copy.maintain(max_bytes=200 * KIB)
+        self.assertEqual(self.copy.earlier(), [])
 
     def test_max_age_applies_without_the_host(self):
         self.start(4)

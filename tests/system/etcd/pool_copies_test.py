@@ -9,7 +9,7 @@ import signal
 import socket
 import unittest
 
-from simulated_host import MIB, has_exited, run, wait_until
+from simulated_host import HOUR, MIB, has_exited, run, wait_until
 from simulated_pool import SimulatedPool, skip_without_etcd
 from wire_client import TIMEOUT
 
@@ -194,6 +194,28 @@ class Copies(unittest.TestCase):
             wait_until(lambda: 24 * MIB < size_of(holder.copies) <= 64 * MIB, "the copies fill the limit")
             self.assertEqual(git(copy_of(dead, holder), "rev-list", "main"), git(dead.history, "rev-list", "main"))
 
+    def test_full_disk(self):
+        with pool_with_holders(1) as (pool, holder):
+            dead, live = pool.add("dead", runs_etcd=False, aged=False), pool.add("live", runs_etcd=False, aged=False)
+            for host in dead, live:
+                note(host, "evidence", holder)
+                host.vxs("redact", "--yes", "/nothing")  # ends the epoch
+                host.write("/licence", "hunter2")
+                note(host, "last-words", holder)
+            dead.cut_power()
+            holder.history.mkdir()
+            holder.configure(max_size="1000TiB")
+            holder.start()
+            live.vxs("redact", "--yes", "/licence")
+            note(live, "no-room")
+            wait_until(lambda: not stores(copy_of(live, holder), "hunter2"), "the value is redacted")
+            wait_for_fetch(live, holder, "space")
+            for host in dead, live:
+                self.assertTrue(stores(copy_of(host, holder), "evidence"))
+            self.assertFalse(stores(copy_of(live, holder), "no-room"))
+            holder.history.rmdir()
+            note(live, "recovered", holder)
+
     def test_membership(self):
         with pool_with_holders(1) as (pool, holder):
             a, b = (pool.add(name, runs_etcd=False, aged=False) for name in ("host-a", "host-b"))
@@ -210,6 +232,35 @@ class Copies(unittest.TestCase):
             self.assertFalse((holder.copies / "host-c.git").exists())
             self.assertFalse(stores(copy_of(a, b), "confidential"))
             self.assertIn("not a member", query(holder, "f../history"))
+
+    def test_cut_off_from_etcd(self):
+        with pool_with_holders(1) as (pool, holder):
+            a, b = (pool.add(name, runs_etcd=False, aged=False) for name in ("host-a", "host-b"))
+            wait_for_fetch(a, b)
+            wait_for_fetch(b, a)
+            pool.etcdctl("role", "revoke-permission", "host-a", "--prefix", "/vxs/")
+            pool.remove("host-b")
+            wait_for_fetch(a, b, "host-a rejected")
+            wait_for_fetch(b, a, "host-b rejected")
+            pool.stop_etcd()
+            note(a, "during-the-outage", holder)
+            self.assertFalse(stores(copy_of(a, b), "during-the-outage"))
+
+    def test_max_age(self):
+        with pool_with_holders(1) as (pool, holder):
+            clock = {name: holder.environment[name] for name in ("LD_PRELOAD", "FAKE_CLOCK_FILE", "ASAN_OPTIONS")}
+            expiring, lasting = (pool.add(name, runs_etcd=False, aged=False, max_age=age)
+                                 for name, age in (("expiring", "1h"), ("lasting", "30d")))
+            for host in expiring, lasting:
+                note(host, "personal-data", holder)
+                wait_for_state(host, holder, "current")
+                host.cut_power()
+            holder.stop()
+            pool.stop_etcd()
+            holder.advance(2 * HOUR)
+            holder.start(**clock)
+            wait_until(lambda: not list(copy_of(expiring, holder).glob("objects/pack/*")), "the copy has expired")
+            self.assertTrue(stores(copy_of(lasting, holder), "personal-data"))
 
     def test_hung_transfer(self):
         with pool_with_holders(1) as (pool, holder):
@@ -241,11 +292,18 @@ class Copies(unittest.TestCase):
                 note(host, "volatile")
             wait_for_state(a, holder, "in_memory")
             self.assertFalse(memory_copy_of(a, holder).exists())
+            self.assertNotIn("host-a", query(holder, "sweb1"))
             for host, reader in (a, holder), (a, b), (b, a):
                 wait_for_fetch(host, reader)
+                self.assertTrue(memory_copy_of(host, reader).exists())
                 wait_until(lambda: has_value(memory_copy_of(host, reader), "volatile"), "the copy is current")
-                self.assertFalse(copy_of(host, reader).exists())
+                self.assertEqual(copy_of(host, reader).exists(), reader is holder)
             self.assertEqual(problems(b), "")
+            self.assertTrue(has_value(copy_of(a, holder), "on-disk"))
+            self.assertEqual(list(copy_of(a, holder).glob("vxenstored/earlier/*")), [])
+            self.assertFalse(stores(copy_of(a, holder), "volatile"))
+            pool.administer("copies", "--delete", "host-a")
+            wait_until(lambda: not copy_of(a, holder).exists(), "the copy on disk is deleted")
 
     def test_faults(self):
         with pool_with_holders(4) as (pool, good, no_git, no_space, no_directory):

@@ -1,9 +1,12 @@
 #include <gtest/gtest.h>
 
+#include <filesystem>
 #include <random>
 
 #include "replication/holder/allowance.hh"
+#include "replication/holder/host_follower.hh"
 #include "replication/holder/inventory.hh"
+#include "tests/support/temp_dir.hh"
 
 namespace vxs::replication {
 namespace {
@@ -15,18 +18,26 @@ TEST(CopyAllowance, FloodingHostCannotEvictASmallerCopy) {
                                    {"flood", {900 * kCopyMiB, ~std::uint64_t{0}}}},
                         .limit = 1000 * kCopyMiB,
                         .free_bytes = ~std::uint64_t{0}};
-  EXPECT_GE(space.allowance("dead"), 100 * kCopyMiB);
-  EXPECT_GT(space.allowance("flood"), 800 * kCopyMiB);
-  EXPECT_LT(space.allowance("flood"), 900 * kCopyMiB);
+  EXPECT_GE(space.allowance("dead").bytes, 100 * kCopyMiB);
+  EXPECT_GT(space.allowance("flood").bytes, 800 * kCopyMiB);
+  EXPECT_LT(space.allowance("flood").bytes, 900 * kCopyMiB);
+}
+
+TEST(CopyAllowance, HostWithoutACopyLeavesRoomForABurst) {
+  const CopySpace space{.copies = {{"small", {kCopyMiB, kCopyMiB}}, {"unreachable", {}}},
+                        .limit = 1000 * kCopyMiB,
+                        .free_bytes = ~std::uint64_t{0}};
+  EXPECT_GT(space.allowance("small").bytes, 400 * kCopyMiB);
 }
 
 TEST(CopyAllowance, FullDiskStopsGrowthButKeepsTheLastChanges) {
   const CopySpace space{
       .copies = {{"large", {500 * kCopyMiB, 500 * kCopyMiB}}, {"small", {kCopyMiB, kCopyMiB}}},
       .reserved_bytes = 2000 * kCopyMiB};
-  EXPECT_EQ(space.allowance("large"), kProtectedCopyBytes);
-  EXPECT_EQ(space.allowance("small"), kCopyMiB);
-  EXPECT_EQ(space.allowance("new"), 0U);
+  EXPECT_EQ(space.allowance("large").bytes, kProtectedCopyBytes);
+  EXPECT_EQ(space.allowance("small").bytes, kProtectedCopyBytes);
+  EXPECT_TRUE(space.allowance("small").is_frozen);
+  EXPECT_EQ(space.allowance("new").bytes, 0U);
 }
 
 TEST(CopyAllowance, CopiesSettleWithinTheLimitAndTheReserve) {
@@ -39,13 +50,38 @@ TEST(CopyAllowance, CopiesSettleWithinTheLimitAndTheReserve) {
       if (round < 10) space.copies[std::to_string(round)].wanted_bytes = kCopyMiB << random() % 13;
       for (auto& [host, copy] : space.copies) {
         space.free_bytes = disk - used;
-        const std::uint64_t bytes = std::min(copy.wanted_bytes, space.allowance(host));
+        const auto [allowed, is_frozen] = space.allowance(host);
+        const std::uint64_t bytes = std::min(is_frozen ? copy.bytes : copy.wanted_bytes, allowed);
         ASSERT_TRUE(round < 13 || (bytes == copy.bytes && bytes != 0)) << seed;
         used += bytes - std::exchange(copy.bytes, bytes);
         ASSERT_LE(used, std::min(space.limit, disk - space.reserved_bytes)) << seed;
       }
     }
   }
+}
+
+TEST(CopyOnDemand, ExpiresOnlyIfAHolderHasEverything) {
+  const support::TempDir dir;
+  FollowerContext context{"reader", {dir.path() + "/socket", dir.path() + "/copies"}, {}};
+  const std::string copy = context.paths.copy("dead", false);
+  const std::string in_memory = context.paths.copy("dead", true);
+  std::filesystem::create_directories(copy + "/vxenstored/earlier/1");
+  std::filesystem::create_directories(in_memory);
+  const CopyPolicy policy{.holders = {{.name = "holder", .address = {}}}};
+  const auto survives = [&](std::chrono::minutes unused, const CopyEntry& held) {
+    CopyPlan plan{.policy = policy, .survey = {.policy = policy}};
+    plan.survey.inventories.emplace("holder", Inventory{{"dead", held}});
+    (void)HostFollower(context, "dead", {}).run_round(plan, HostFollower::Clock::now() - unused);
+    return std::filesystem::exists(copy);
+  };
+  const CopyEntry everything{.earlier = 1, .is_complete = true};
+  EXPECT_TRUE(survives(HostFollower::kUnusedInMemory / 2, everything));
+  EXPECT_TRUE(std::filesystem::exists(in_memory));
+  EXPECT_TRUE(survives(HostFollower::kUnusedInMemory, everything));
+  EXPECT_FALSE(std::filesystem::exists(in_memory));
+  EXPECT_TRUE(survives(HostFollower::kUnusedOnDisk, {.earlier = 1}));
+  EXPECT_TRUE(survives(HostFollower::kUnusedOnDisk, {.is_complete = true}));
+  EXPECT_FALSE(survives(HostFollower::kUnusedOnDisk, everything));
 }
 
 TEST(CopyInventory, RejectsHostileEntries) {
@@ -56,6 +92,9 @@ TEST(CopyInventory, RejectsHostileEntries) {
   EXPECT_FALSE(parse_inventory(format_inventory({{"../vxenstored/history", copy}})));
   EXPECT_FALSE(parse_inventory(format_inventory({{"a", {.error = "\x1b[2J"}}})));
   EXPECT_FALSE(parse_inventory(format_inventory({{"a", {.generation = ~CopyGeneration{0}}}})));
+  // One host's dates must not invalidate the whole list.
+  EXPECT_TRUE(
+      parse_inventory(format_inventory({{"a", {.offer = {.state = {.age_us = INT64_MAX}}}}})));
   EXPECT_FALSE(parse_offer("sharing=future stamp=a1 age-us=5"));
 }
 
