@@ -83,6 +83,7 @@ Result<void> apply_ha_store_constraints(Config& config) {
   }
   config.xen = XenMode::kOff;
   config.on_reboot = OnReboot::kRestore;
+  config.history_storage = HistoryStorage::kDisk;
   return {};
 }
 

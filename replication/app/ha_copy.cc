@@ -78,8 +78,8 @@ Result<void> HaCopy::describe(HistoryReport& report, const std::stop_token& stop
 Result<bool> HaCopy::fetch(Tunnels& tunnels, const Member& source, const std::stop_token& stop) {
   const DiskSpace space =
       make_posix_env()->space(config::nearest_existing_path(options_.repository));
-  // On a disk, the earlier copies must not displace a part of the current one.
-  options_.max_bytes = config_.history_max_bytes(space) * (is_in_memory() ? 1 : 2);
+  // The earlier copies must not displace a part of the current one.
+  options_.max_bytes = config_.history_max_bytes(space) * 2;
   const std::string reply =
       VXS_TRY(read_text_reply(tunnels.open_history(source, kHaPollRequest, stop)));
   std::string_view age = reply;

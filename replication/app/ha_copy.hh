@@ -20,9 +20,6 @@ class HaCopy {
   explicit HaCopy(config::Config config);
 
   [[nodiscard]] const config::Config& config() const noexcept { return config_; }
-  [[nodiscard]] bool is_in_memory() const noexcept {
-    return config_.history_storage == config::HistoryStorage::kMemory;
-  }
   [[nodiscard]] bool has_earlier_copies() const;
   /// Implements TunnelOptions::serve_history.
   [[nodiscard]] Result<Upstream> serve(const std::string& request) const;

@@ -57,7 +57,6 @@ class HistorySharer {
         listener_(std::move(listener)),
         saved_rules_(verify_checksum(env_->read_file(rules_file_).value_or("")).contents),
         own_(HistoryReport::parse(saved_rules_)) {
-    own_.is_in_memory = copy.is_in_memory();
     for (const std::string& rule : copy.config().redaction_rules()) configured_.insert(rule);
   }
 
@@ -224,10 +223,6 @@ class HistorySharer {
     if (!result && !stop().stop_requested()) next_maintenance_ = now() + kMaintenanceRetryInterval;
   }
 
-  [[nodiscard]] bool may_copy(const HistoryReport& source) const {
-    return own_.is_in_memory || !source.is_in_memory;
-  }
-
   /// Returns true if the copy is complete.
   Result<bool> fetch(const Member& member, const HistoryReport& source) {
     if (own_.seq == 0) maintain_if_due();  // This saves a scan of the fetched epochs.
@@ -264,8 +259,6 @@ class HistorySharer {
                       " does not offer its history; it may run version 0.3.0, or not be recording");
     }
     const HistoryReport& leader = found->second;
-    if (!may_copy(leader))
-      return rejected(view_.leader + " keeps its history in memory, so it is not copied to a disk");
     if (!std::ranges::includes(leader.applied, own_.rules.purged))
       return rejected(view_.leader + " has not completed a redaction");
     const bool is_complete = VXS_TRY(fetch(*member, leader));
@@ -333,7 +326,7 @@ class HistorySharer {
       const client::HistoryNotice& notice, bool is_writing) {
     std::optional<std::pair<Member, HistoryReport>> best;
     for (const auto& [member, report] : peers()) {
-      if (report.term != view_.term || report.seq > view_.seq || !may_copy(report) ||
+      if (report.term != view_.term || report.seq > view_.seq ||
           own_.followers.contains(member.name) ||
           term_.fetch_attempts[member.name] >= kMaxFetchAttempts)
         continue;

@@ -249,6 +249,7 @@ config::Config ha_daemon_config(const Options& options, const ServeOptions& serv
     spdlog::error("cannot copy the history: {}", resolved.error().text());
     config.history_enabled = false;
   }
+  config.history_storage = config::HistoryStorage::kDisk;
   config.run_dir = std::filesystem::absolute(serve.run_dir);
   config.state_dir = std::filesystem::absolute(serve.state_dir);
   config.socket_path = config.run_dir + "/socket";

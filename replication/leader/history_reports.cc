@@ -13,7 +13,6 @@ namespace vxs::replication {
 std::string HistoryReport::format() const {
   std::string text = fmt::format("term {}\nseq {}\nlast-missing {}\ncommands {}\n", term, seq,
                                  last_missing, commands);
-  if (is_in_memory) text += "in-memory\n";
   if (!error.empty()) text += fmt::format("error {}\n", error.substr(0, error.find('\n')));
   for (const std::string& host : followers) text += fmt::format("follower {}\n", host);
   for (const std::string& rule : applied) text += fmt::format("applied {}\n", rule);
@@ -29,7 +28,6 @@ HistoryReport HistoryReport::parse(std::string_view text) {
     if (name == "seq") report.seq = number;
     if (name == "last-missing") report.last_missing = number;
     if (name == "commands") report.commands = number;
-    if (name == "in-memory") report.is_in_memory = true;
     if (name == "error") report.error = value;
     if (name == "follower") report.followers.emplace(value);
     if (name == "applied") report.applied.emplace(value);

@@ -19,7 +19,6 @@ struct HistoryReport {
   std::uint64_t term = 0;  ///< The term in which the member wrote this report.
   Seq seq = 0;             ///< The newest record in its copy.
   Seq last_missing = 0;    ///< The newest record that the copy lacks, unless it was deleted.
-  bool is_in_memory = false;
   /// The leader counts its commands, such as pins. A standby repeats the count that it has copied.
   std::uint64_t commands = 0;
   /// Of the leader: the members whose copies it does not need, so that they may follow it.

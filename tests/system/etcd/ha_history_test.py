@@ -26,8 +26,7 @@ OLD_BUILD = os.environ.get("VXS_OLD_BUILD_DIR")
 
 
 def history(host):
-    is_in_memory = host.settings.get("storage") == "memory"
-    return (host.ha_run / ".vxenstored" if is_in_memory else host.ha_state) / "history.git"
+    return host.ha_state / "history.git"
 
 
 def git(repository, *arguments):
@@ -305,21 +304,11 @@ class Redaction(HaTest):
 
 
 class Memory(HaTest):
-    def test_history_in_memory_is_copied_only_to_memory(self):
-        self.a.configure(storage="memory")
+    def test_history_stays_on_disk_if_that_of_the_host_is_in_memory(self):
         self.b.configure(storage="memory")
-        self.start(self.a)
-        self.write(self.a)
-        self.start(self.b, self.c)
-        self.converge(self.a, self.b)
-        self.assertIn("/mark", vxs(self.b, "log").stdout)
-        wait_until(lambda: "on host-c is stale: host-a keeps its history in memory" in " ".join(
-            self.a.replicate("pool", "status", check=False).stdout.split()), "the stale copy is reported")
-        self.a.cut_power()
-        self.converge(self.b)
-        self.assertEqual(self.leader(), self.b)  # It has the better copy.
-        self.assertIn("/mark", vxs(self.b, "log").stdout)
-        self.assertEqual([pack for host in self.hosts for pack in host.ha_state.rglob("*.pack")], [])
+        self.start_aged(self.b, self.c)
+        self.transfer(self.b)
+        self.check_history()
 
 
 class Restore(HaTest):
