@@ -30,7 +30,8 @@ constexpr Time kHaCopyIdleAfter = std::chrono::seconds(60);
 constexpr Time kMaintenanceRetryInterval = std::chrono::seconds(60);
 /// A leader pauses its history this often to expire its earlier copies.
 constexpr Time kEarlierExpiryInterval = std::chrono::hours(6);
-constexpr int kMaxFetchAttempts = 3;
+/// After three attempts to fetch a better copy, the delay doubles from one second to four minutes.
+constexpr unsigned kMaxFetchAttempts = 12;
 
 /// The state of the store, as the main thread has last seen it.
 struct StoreView {
@@ -95,11 +96,15 @@ class HistorySharer {
   }
 
  private:
+  struct FetchAttempts {
+    unsigned count = 0;
+    Time next_at{};
+  };
   struct Term {
     Time started_at = now();
     Seq first_seq = 0;
     Time published_at{};
-    std::map<std::string, int> fetch_attempts;
+    std::map<std::string, FetchAttempts> fetch_attempts;
   };
   /// The connection to one daemon process.
   struct DaemonState {
@@ -256,7 +261,8 @@ class HistorySharer {
     if (member == nullptr || found == reports_.end() || found->second.term != view_.term ||
         !found->second.followers.contains(host_)) {
       return rejected(view_.leader +
-                      " does not offer its history; it may run version 0.3.0, or not be recording");
+                      " does not offer its history; it may run version 0.3.0, not be recording, or "
+                      "be unable to fetch this host's more complete copy");
     }
     const HistoryReport& leader = found->second;
     if (!std::ranges::includes(leader.applied, own_.rules.purged))
@@ -322,17 +328,25 @@ class HistorySharer {
     return false;
   }
 
+  /// Returns true if this leader still intends to continue the copy on `host`.
+  bool needs_copy(const std::string& host, const client::HistoryNotice& notice, bool is_writing) {
+    const HistoryReport& report = reports_.at(host);
+    if (report.term != view_.term || report.seq > view_.seq || own_.followers.contains(host) ||
+        term_.fetch_attempts[host].count >= kMaxFetchAttempts)
+      return false;
+    // The history is interrupted only to close a gap.
+    if (is_writing && report.last_missing >= own_.last_missing) return false;
+    return is_better_copy(report, own_, notice.journal_start);
+  }
+
+  /// Returns the best of the needed copies for which an attempt is due.
   std::optional<std::pair<Member, HistoryReport>> find_better_copy(
       const client::HistoryNotice& notice, bool is_writing) {
     std::optional<std::pair<Member, HistoryReport>> best;
     for (const auto& [member, report] : peers()) {
-      if (report.term != view_.term || report.seq > view_.seq ||
-          own_.followers.contains(member.name) ||
-          term_.fetch_attempts[member.name] >= kMaxFetchAttempts)
-        continue;
-      // The history is interrupted only to close a gap.
-      if (is_writing && report.last_missing >= own_.last_missing) continue;
-      if (is_better_copy(report, best ? best->second : own_, notice.journal_start))
+      if (needs_copy(member.name, notice, is_writing) &&
+          now() >= term_.fetch_attempts[member.name].next_at &&
+          (!best || is_better_copy(report, best->second, notice.journal_start)))
         best.emplace(member, report);
     }
     return best;
@@ -343,7 +357,9 @@ class HistorySharer {
     daemon_.purged.clear();
     Result<bool> is_complete = false;
     while (is_complete && !*is_complete) is_complete = fetch(member, report);
-    term_.fetch_attempts[member.name] += is_complete ? kMaxFetchAttempts : 1;
+    FetchAttempts& attempts = term_.fetch_attempts[member.name];
+    attempts.count = is_complete ? kMaxFetchAttempts : attempts.count + 1;
+    attempts.next_at = now() + std::chrono::seconds((1U << attempts.count) / 8);
     if (is_complete && !copy_.has_earlier_copies()) own_.applied = report.applied;
     if (!is_complete)
       warn_once("fetch the copy on " + member.name, tl::unexpected(is_complete.error()));
@@ -355,7 +371,8 @@ class HistorySharer {
   void admit_followers(const client::HistoryNotice& notice) {
     if (!has_caught_up() || find_better_copy(notice, true)) return;
     for (const auto& [member, report] : peers()) {
-      if (report.term == view_.term) own_.followers.insert(member.name);
+      if (report.term == view_.term && !needs_copy(member.name, notice, true))
+        own_.followers.insert(member.name);
     }
   }
 

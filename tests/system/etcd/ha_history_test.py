@@ -245,6 +245,18 @@ class Absence(HaTest):
         self.start(self.a)
         self.check_history()
 
+    def test_complete_copy_is_briefly_unreachable(self):
+        self.start_aged()
+        self.a.cut_power()
+        self.start(self.b)
+        self.converge()
+        self.a.ha_store["listen"] = f"{self.a.address}:12390"
+        self.start(self.a)
+        wait_until(lambda: self.b.log().count("from the copy on host-a") > 3 or earlier_copies(self.a), "it retries")
+        del self.a.ha_store["listen"]
+        self.start(self.a)
+        self.check_history()
+
     def test_copy_that_the_journal_no_longer_reaches_is_kept_and_redacted(self):
         self.start_aged(self.b)
         self.b.stop("serve")
