@@ -70,6 +70,7 @@ class HistorySharer {
       own_.term = view_.term;
       own_.commands = 0;
       own_.followers.clear();
+      own_.stalled.clear();
     }
     is_hurried_ = false;
     receive_notice();
@@ -144,7 +145,7 @@ class HistorySharer {
     HistoryReports previous = std::exchange(reports_, parse_history_reports(*page));
     for (const auto& [host, report] : reports_) {
       if (report.seq != previous[host].seq || report.term != previous[host].term ||
-          report.seq >= view_.seq)
+          report.seq >= std::min(view_.seq, own_.seq))
         advanced_at_[host] = now();
     }
     return true;
@@ -278,6 +279,11 @@ class HistorySharer {
   void lead() {
     own_.error.clear();
     followed_at_ = now();
+    own_.stalled.clear();
+    for (const auto& [member, report] : peers()) {
+      if (report.seq < own_.seq && now() - advanced_at_[member.name] > kHaCopyStaleAfter)
+        own_.stalled.insert(member.name);
+    }
     if (!daemon_.notice) return;
     const client::HistoryNotice& notice = *daemon_.notice;
     client::HistoryGrant& grant = daemon_.grant;

@@ -121,17 +121,20 @@ ChangeTracker::Duration ha_silence_limit(const LeaderKey& key) {
   return 2 * std::chrono::milliseconds(std::clamp<std::uint64_t>(key.ttl_ms, 1500, 600'000));
 }
 
-void check_ha_copies(const PoolContents& pool, const std::string& store, const LeaderKey& key,
-                     client::PoolStatus& status) {
+void check_ha_copy(const PoolContents& pool, const std::string& store, const LeaderKey& key,
+                   const std::string& host, client::PoolStatus& status) {
   if (!pool.ha_copies.contains(store)) return;
-  for (const auto& [host, copy] : pool.ha_copies.at(store)) {
-    if (copy.error.empty() || copy.term != key.term || find_member(pool.members, host) == nullptr)
-      continue;
-    status.add(
-        "copy-stale",
-        fmt::format("The history of HA store '{}' on {} is stale: {}.", store, host, copy.error),
-        fmt::format("A failover may leave a gap. See 'journalctl -u vxenstored-ha' on {}.", host));
+  std::string cause;
+  for (const auto& [author, report] : pool.ha_copies.at(store)) {
+    if (report.term != key.term) continue;
+    if (author == host && !report.error.empty()) cause = report.error;
+    if (cause.empty() && report.stalled.contains(host)) cause = "it has stopped advancing";
   }
+  if (cause.empty()) return;
+  status.add(
+      "copy-stale",
+      fmt::format("The history of HA store '{}' on {} is stale: {}.", store, host, cause),
+      fmt::format("A failover may leave a gap. See 'journalctl -u vxenstored-ha' on {}.", host));
 }
 
 void check_standbys(const PoolContents& pool, const std::string& store, const LeaderKey& key,
@@ -146,7 +149,10 @@ void check_standbys(const PoolContents& pool, const std::string& store, const Le
       status.add("ha-degraded", standby + " has stopped.",
                  fmt::format("{} If you have disabled it, run 'etcdctl del {}{}'.", advice,
                              reports_request(store).from, report.host));
-    } else if (!report.obstacle.empty()) {
+      continue;
+    }
+    check_ha_copy(pool, store, key, report.host, status);
+    if (!report.obstacle.empty()) {
       status.add("ha-degraded",
                  fmt::format("{} cannot become the leader: {}.", standby, report.obstacle), advice);
     } else if (report.cannot_reach_leader || report.was_unreachable) {
@@ -221,7 +227,6 @@ void check_ha_stores(const PoolContents& pool, ChangeTracker& tracker, client::P
                  "vxenstored-ha' on each member.");
     } else {
       check_standbys(pool, store.name, key, tracker, status);
-      check_ha_copies(pool, store.name, key, status);
     }
   }
 }

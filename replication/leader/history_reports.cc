@@ -15,6 +15,7 @@ std::string HistoryReport::format() const {
                                  last_missing, commands);
   if (!error.empty()) text += fmt::format("error {}\n", error.substr(0, error.find('\n')));
   for (const std::string& host : followers) text += fmt::format("follower {}\n", host);
+  for (const std::string& host : stalled) text += fmt::format("stalled {}\n", host);
   for (const std::string& rule : applied) text += fmt::format("applied {}\n", rule);
   return text + rules.format();
 }
@@ -30,6 +31,7 @@ HistoryReport HistoryReport::parse(std::string_view text) {
     if (name == "commands") report.commands = number;
     if (name == "error") report.error = value;
     if (name == "follower") report.followers.emplace(value);
+    if (name == "stalled") report.stalled.emplace(value);
     if (name == "applied") report.applied.emplace(value);
     report.rules.parse_line(name, value);
   }

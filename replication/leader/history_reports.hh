@@ -23,6 +23,8 @@ struct HistoryReport {
   std::uint64_t commands = 0;
   /// Of the leader: the members whose copies it does not need, so that they may follow it.
   std::set<std::string> followers{};
+  /// Of the leader: the members whose copies have stopped advancing. One that hangs has no `error`.
+  std::set<std::string> stalled{};
   std::string error{};  ///< Why the copy is stale; one line.
   /// The member's own configured rules, and every rule of `vxs redact` that it has seen.
   client::SharedRules rules{};

@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import fcntl
 import itertools
 import json
 import os
@@ -222,6 +223,22 @@ class Failover(HaTest):
         self.start(self.b)
         self.check_history()
         self.assertIn(commit, git(history(self.b), "rev-list", "main"))
+
+    def test_hung_worker_is_reported_and_does_not_delay_a_failover(self):
+        self.c.configure(keep_free="99% 1000000GiB")
+        self.start_aged(self.b)
+        self.start(self.c)
+        lock = os.open(history(self.b), os.O_RDONLY)
+        self.addCleanup(os.close, lock)
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        self.write(self.a)
+        for text in ("host-b is stale: it has stopped advancing", "host-c is stale: low disk space"):
+            wait_until(lambda: text in " ".join(self.a.replicate("pool", "status", check=False).stdout.split()), text)
+        self.c.cut_power()
+        self.a.cut_power()
+        self.write(self.b)
+        fcntl.flock(lock, fcntl.LOCK_UN)
+        self.check_history()
 
     def test_failover_does_not_postpone_expiry(self):
         self.b.configure(max_age="30d")
