@@ -90,11 +90,9 @@ void SharedHistory::collect_finished_commands() {
     if (status == CommandQueue::kPending) return;
     if (status != CommandQueue::kDone) continue;
     notice_.command = id;
-    if (args[0] == "redact") last_rules_ = {args.begin() + 1, args.end()};
-    for (const std::string& rule : last_rules_) {
-      notice_.rules.added.insert(rule);
-      if (args[0] == "drop") notice_.rules.purged.insert(rule);
-    }
+    if (args[0] == "redact") notice_.rules.added.insert(args.begin() + 1, args.end());
+    // Several runs of `vxs redact` can overlap, and a drop does not name its rules.
+    if (args[0] == "drop") notice_.rules.purged = notice_.rules.added;
   }
 }
 

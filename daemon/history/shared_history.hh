@@ -39,7 +39,6 @@ class SharedHistory {
   client::HistoryGrant grant_;
   client::HistoryNotice notice_;
   std::map<std::uint64_t, std::vector<std::string>> pending_commands_;
-  client::RuleSet last_rules_;  ///< Of the last `redact` command, to which a `drop` belongs.
 };
 
 }  // namespace vxs::daemon::history

@@ -68,9 +68,10 @@ Result<void> HaCopy::describe(HistoryReport& report, const std::stop_token& stop
   if (!state) report.seq = report.last_missing = 0;
   if (!state || state->stamp == described_stamp_) return {};
   const auto lines = VXS_TRY(run_worker(CopyWorker::describe(options_.repository), stop));
-  if (lines.size() != 2) return io_error("vxenstored-copy returned an invalid description");
+  if (lines.size() < 2) return io_error("vxenstored-copy returned an invalid description");
   report.seq = parse_integer<Seq>(lines[0]).value_or(0);
   report.last_missing = parse_integer<Seq>(lines[1]).value_or(0);
+  report.rules.added.insert(lines.begin() + 2, lines.end());  // 0.3.0 did not report them.
   described_stamp_ = state->stamp;
   return {};
 }

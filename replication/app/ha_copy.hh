@@ -27,7 +27,7 @@ class HaCopy {
   /// Declares that this host's daemon writes the repository, and has published the records up to
   /// `history_seq`. The store was at `seq` at the given time.
   void set_written(Seq history_seq, Seq seq, HistoryAgeMeter::Clock::time_point time);
-  /// Updates `seq` and `last_missing`, if the repository has changed.
+  /// Updates `seq`, `last_missing` and the added rules, if the repository has changed.
   [[nodiscard]] Result<void> describe(HistoryReport& report, const std::stop_token& stop);
   /// Makes the repository a copy of the one on `source`. Returns false if another call has more to
   /// fetch. The daemon must not be writing it.

@@ -78,8 +78,8 @@ class HistorySharer {
       if (!view_.is_leader && now() - followed_at_ > kHaCopyStaleAfter) maintain_if_due();
       return;
     }
-    merge_rules();
     if (!daemon_.grant.may_write) describe();
+    merge_rules();
     if (!publish()) return;
     view_.is_leader ? lead() : stand_by();
     (void)publish();

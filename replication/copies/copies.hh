@@ -107,7 +107,7 @@ class CopyWorker {
   [[nodiscard]] static Result<CopyWorker> search(const std::string& repository,
                                                  const std::string& vm);
   /// Reads a history or a copy. finish() returns two numbers: the newest record, and the newest one
-  /// that is missing although it has neither expired nor been redacted.
+  /// that is missing although it has neither expired nor been redacted. Its redaction rules follow.
   [[nodiscard]] static Result<CopyWorker> describe(const std::string& repository);
 
   CopyWorker(CopyWorker&&) noexcept = default;

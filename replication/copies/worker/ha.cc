@@ -36,6 +36,8 @@ Result<void> describe_history(const std::string& repository, std::vector<std::st
     end = epoch.end.seq;
   }
   lines.insert(lines.end(), {std::to_string(newest), std::to_string(last_missing)});
+  const Rules rules = read_rules(files).value_or(Rules());
+  lines.insert(lines.end(), rules.begin(), rules.end());
   return {};
 }
 

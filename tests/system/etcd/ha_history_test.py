@@ -331,6 +331,26 @@ class Redaction(HaTest):
         self.check_history(redacted=range(next(self.numbers)))
         self.assertEqual([host.name for host in self.hosts if holds(host, "swordfish")], [])
 
+    def test_rule_that_only_a_repository_has_applies_unless_it_is_withdrawn(self):
+        self.start_aged(self.b)
+        self.b.stop("serve")
+        for path in ("/leak", "/mistake"):
+            vxs(self.a, "redact", "--yes", path)
+        self.a.stop("serve")
+        # These are the guide's steps, which leave the remaining rule as 0.3.0 would.
+        self.pool.etcdctl("del", "--prefix", "/vxs/store/ha/copy/")
+        (self.a.ha_state / "redactions").unlink()
+        (history(self.a) / "vxenstored/redact-rules").write_text("/leak\n")
+        self.start(self.b)
+        self.converge()
+        self.start(self.a)
+        self.converge()
+        self.write(self.a, "/leak", "swordfish")
+        self.write(self.a, "/mistake", "harmless")
+        self.converge()
+        for host in self.running():
+            self.assertEqual((holds(host, "swordfish"), holds(host, "harmless")), (False, True))
+
 
 class Memory(HaTest):
     def test_history_stays_on_disk_if_that_of_the_host_is_in_memory(self):
