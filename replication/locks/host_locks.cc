@@ -473,8 +473,11 @@ Result<Holders> HostLocks::sync_disk(const std::string& disk, const LockView& vi
   // Only a lock that was saved before etcd is read can be judged by its absence there.
   const LocalLocks before = VXS_TRY(update_local_locks(machine_));
   // If etcd has lost none of this host's writes, a missing saved lock was released deliberately.
+  // A restore keeps the revisions, so they show whether a removal has deleted its heartbeats.
+  const bool was_removed =
+      view.observation.sequence == 0 && view.added_at > before.last_seen.revision;
   const bool reinstates_saved =
-      view.observation.is_behind(before.last_seen) && must_report(machine_, view);
+      view.observation.is_behind(before.last_seen) && !was_removed && must_report(machine_, view);
   Holders result;
   VXS_TRY(update_lock(etcd_, disk, {view.epoch_guard}, [&](Holders& holders) -> Result<void> {
     const LocalLocks local = VXS_TRY(update_local_locks(machine_));

@@ -2,13 +2,24 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <map>
+
 #include "replication/locks/fields.hh"
 
 namespace vxs::replication {
 
 ReleaseList merge_releases(ReleaseList list, const ReleaseList& other) {
   list.insert(other.begin(), other.end());
-  while (list.size() > kMaxListedReleases) list.erase(list.begin());
+  // The routine releases of other hosts must not displace that of a host under repair.
+  std::map<std::string, std::size_t> counts;
+  for (const ForcedRelease& release : list) ++counts[release.host];
+  while (list.size() > kMaxListedReleases) {
+    const auto oldest = std::ranges::max_element(
+        list, {}, [&counts](const ForcedRelease& release) { return counts[release.host]; });
+    --counts[oldest->host];
+    list.erase(oldest);
+  }
   return list;
 }
 

@@ -27,7 +27,8 @@ struct ForcedRelease {
 using ReleaseList = std::set<ForcedRelease>;
 inline constexpr std::size_t kMaxListedReleases = 100;
 
-/// Returns the latest kMaxListedReleases elements of both lists.
+/// Returns up to kMaxListedReleases elements of both lists. It drops the oldest releases of the
+/// hosts that have the most.
 [[nodiscard]] ReleaseList merge_releases(ReleaseList list, const ReleaseList& other);
 
 /// The text has one line per release. The parser skips malformed lines.

@@ -527,6 +527,16 @@ TEST_F(PoolLock, RejoinIsNoRestoreAndReportsOnlyTheDisksInUse) {
   EXPECT_THAT(a.attach(kRestore), HasSubstr("may have changed"));
 }
 
+TEST_F(PoolLock, RejoinDuringARestoreReinstatesNothingAfterAnUnlistedRelease) {
+  ASSERT_EQ(a.attach(), "");
+  ASSERT_TRUE(a.save());
+  (void)etcd.commit({.deleted_prefixes = {kLockPrefix}});
+  remove_and_add("a");
+  restore(FakeEtcd(etcd));
+  sync_all();
+  EXPECT_THAT(a.attach(kRestore), HasSubstr("may have changed"));
+}
+
 TEST_F(PoolLock, ReleaseOutlastsEveryEarlierBackupInAnyOrderOfReports) {
   for (std::size_t round = 0; round < 6; ++round) {
     std::vector backups{etcd};
@@ -590,6 +600,17 @@ TEST(ReleaseList, KeepsOnlyTheLatestReleases) {
     list = merge_releases(list, {{i, "e", "a", "d"}});
   EXPECT_EQ(list.begin()->number, 1U);
   EXPECT_EQ(parse_releases("garbage\n" + format_releases(list)), list);
+}
+
+TEST(ReleaseList, OneHostDoesNotDisplaceAnother) {
+  ReleaseList list{{0, "e", "dead", "*"}};
+  for (std::uint64_t i = 1; i < 2 * kMaxListedReleases; ++i) {
+    const ReleaseList before = list;
+    list = merge_releases(before, {{i, "e", i % 3 == 0 ? "a" : "b", "d"}});
+    ASSERT_EQ(merge_releases(list, before), list) << "the hosts would never agree";
+  }
+  EXPECT_EQ(list.size(), kMaxListedReleases);
+  EXPECT_EQ(list.begin()->host, "dead");
 }
 
 // Runs random operations and faults, and compares each grant with the real state of the disk.
