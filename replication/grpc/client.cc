@@ -183,14 +183,20 @@ class Client final : public Etcd {
   }
 
   ClusterSurvey survey(const std::vector<std::string>& other_urls) override {
-    watch_outsiders(other_urls);
+    // A machine stays in the hosts' settings after its removal, and must not delay every lock.
+    std::vector<EtcdUrl> awaited, outsiders;
+    for (const std::string& text : other_urls) {
+      if (const auto url = parse_etcd_url(text, options_.insecure))
+        (endpoints_.contains(*url) ? awaited : outsiders).push_back(*url);
+    }
+    watch_outsiders(outsiders);
     const auto compare = [this](std::vector<ClusterView> views) {
       if (outsiders_)
         std::ranges::move(outsiders_->latest_views(endpoints_.patience()),
                           std::back_inserter(views));
       return compare_clusters(views, endpoints_.cluster());
     };
-    ClusterSurvey result = compare(endpoints_.latest_views(endpoints_.patience()));
+    ClusterSurvey result = compare(endpoints_.latest_views(endpoints_.patience(), awaited));
     // One of the member lists may be a few seconds old.
     if (result.conflict && result.conflict->kind == Error::Kind::kIo)
       result = compare(endpoints_.survey());
@@ -198,13 +204,8 @@ class Client final : public Etcd {
   }
 
  private:
-  /// Starts to probe those of `texts` that are not among the endpoints.
-  void watch_outsiders(const std::vector<std::string>& texts) {
-    std::vector<EtcdUrl> urls;
-    for (const std::string& text : texts) {
-      const auto url = parse_etcd_url(text, options_.insecure);
-      if (url && !endpoints_.contains(*url)) urls.push_back(*url);
-    }
+  /// Starts to probe URLs that are not among the endpoints.
+  void watch_outsiders(const std::vector<EtcdUrl>& urls) {
     if (urls == outsider_urls_) return;
     outsider_urls_ = urls;
     outsiders_.reset();

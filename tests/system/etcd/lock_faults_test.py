@@ -46,6 +46,18 @@ class LockFaults(PoolTest):
         self.assertIn("cannot record", a.check("vxs pool release host-a --disk name-disk2"))
         self.assertIn("no disks are locked", a.check("vxs pool locks"))
 
+    def test_removed_machine_does_not_delay_locks(self):
+        a = self.a
+        for name in ("host-b", "host-c"):
+            self.boot(name)
+            self.join(a, name)
+        b, c = self.machines["host-b"], self.machines["host-c"]
+        self.join(a, "host-b")  # Its settings now list host-c.
+        c.power_off()
+        a.wait_for("vxs pool remove host-c", "no longer in the pool")
+        b.check(f"ip neigh replace {c.address} lladdr 2:0:0:0:0:1 $(ip route get {c.address} | grep -o 'dev [^ ]*')")
+        b.wait_for("timeout -s KILL 0.95 vxenstored-replicate lock ready; echo prompt", "^prompt")
+
     def test_live_host_is_not_silent_during_a_restore(self):
         a, b = self.a, self.boot("host-b")
         self.join(a, "host-b")
