@@ -43,11 +43,13 @@ std::optional<bool> any_peer_address(const EtcdMember& member, const char* port,
 }
 
 bool runs_on_this_machine(const EtcdMember& member) {
-  return any_peer_address(member, "0",
-                          [](int socket, const addrinfo& address) {
-                            return ::bind(socket, address.ai_addr, address.ai_addrlen) == 0;
-                          })
-      .value_or(false);
+  const auto is_local = [](int /*socket*/, const addrinfo& address) {
+    // With ip_nonlocal_bind, any address can be bound, but no route starts at a foreign one.
+    const Descriptor socket(::socket(address.ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+    return socket && ::bind(socket.get(), address.ai_addr, address.ai_addrlen) == 0 &&
+           ::connect(socket.get(), address.ai_addr, address.ai_addrlen) == 0;
+  };
+  return any_peer_address(member, "0", is_local).value_or(false);
 }
 
 std::optional<bool> is_peer_port_open(const EtcdMember& member, std::chrono::milliseconds timeout) {

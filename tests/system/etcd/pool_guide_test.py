@@ -90,6 +90,7 @@ class PoolTest(unittest.TestCase):
     def expect_closed_link(self, source, target, observer):
         """Closes one direction of a link between two etcd members, and opens it again."""
         rule = f"to {target.address} dport 2380 prohibit"
+        observer.check("echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind")  # as for keepalived
         source.check(f"ip rule add {rule}")
         status = observer.wait_for("vxs pool", f"warning: .*{source.name} cannot connect to the peer.* {target.name}")
         self.assertEqual(status.returncode, 1)
