@@ -225,7 +225,7 @@ class Failover(HaTest):
         self.assertIn(commit, git(history(self.b), "rev-list", "main"))
 
     def test_hung_worker_is_reported_and_does_not_delay_a_failover(self):
-        self.c.configure(keep_free="99% 1000000GiB")
+        self.c.configure(keep_free="1000000GiB")
         self.start_aged(self.b)
         self.start(self.c)
         lock = os.open(history(self.b), os.O_RDONLY)
