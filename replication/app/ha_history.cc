@@ -30,7 +30,8 @@ constexpr Time kHaCopyIdleAfter = std::chrono::seconds(60);
 constexpr Time kMaintenanceRetryInterval = std::chrono::seconds(60);
 /// A leader pauses its history this often to expire its earlier copies.
 constexpr Time kEarlierExpiryInterval = std::chrono::hours(6);
-constexpr int kMaxFetchAttempts = 3;
+/// After three attempts to fetch a better copy, the delay doubles from one second to four minutes.
+constexpr unsigned kMaxFetchAttempts = 12;
 
 /// The state of the store, as the main thread has last seen it.
 struct StoreView {
@@ -57,7 +58,6 @@ class HistorySharer {
         listener_(std::move(listener)),
         saved_rules_(verify_checksum(env_->read_file(rules_file_).value_or("")).contents),
         own_(HistoryReport::parse(saved_rules_)) {
-    own_.is_in_memory = copy.is_in_memory();
     for (const std::string& rule : copy.config().redaction_rules()) configured_.insert(rule);
   }
 
@@ -70,6 +70,7 @@ class HistorySharer {
       own_.term = view_.term;
       own_.commands = 0;
       own_.followers.clear();
+      own_.stalled.clear();
     }
     is_hurried_ = false;
     receive_notice();
@@ -77,8 +78,8 @@ class HistorySharer {
       if (!view_.is_leader && now() - followed_at_ > kHaCopyStaleAfter) maintain_if_due();
       return;
     }
-    merge_rules();
     if (!daemon_.grant.may_write) describe();
+    merge_rules();
     if (!publish()) return;
     view_.is_leader ? lead() : stand_by();
     (void)publish();
@@ -96,11 +97,15 @@ class HistorySharer {
   }
 
  private:
+  struct FetchAttempts {
+    unsigned count = 0;
+    Time next_at{};
+  };
   struct Term {
     Time started_at = now();
     Seq first_seq = 0;
     Time published_at{};
-    std::map<std::string, int> fetch_attempts;
+    std::map<std::string, FetchAttempts> fetch_attempts;
   };
   /// The connection to one daemon process.
   struct DaemonState {
@@ -140,7 +145,7 @@ class HistorySharer {
     HistoryReports previous = std::exchange(reports_, parse_history_reports(*page));
     for (const auto& [host, report] : reports_) {
       if (report.seq != previous[host].seq || report.term != previous[host].term ||
-          report.seq >= view_.seq)
+          report.seq >= std::min(view_.seq, own_.seq))
         advanced_at_[host] = now();
     }
     return true;
@@ -224,10 +229,6 @@ class HistorySharer {
     if (!result && !stop().stop_requested()) next_maintenance_ = now() + kMaintenanceRetryInterval;
   }
 
-  [[nodiscard]] bool may_copy(const HistoryReport& source) const {
-    return own_.is_in_memory || !source.is_in_memory;
-  }
-
   /// Returns true if the copy is complete.
   Result<bool> fetch(const Member& member, const HistoryReport& source) {
     if (own_.seq == 0) maintain_if_due();  // This saves a scan of the fetched epochs.
@@ -261,11 +262,10 @@ class HistorySharer {
     if (member == nullptr || found == reports_.end() || found->second.term != view_.term ||
         !found->second.followers.contains(host_)) {
       return rejected(view_.leader +
-                      " does not offer its history; it may run version 0.3.0, or not be recording");
+                      " does not offer its history; it may run version 0.3.0, not be recording, or "
+                      "be unable to fetch this host's more complete copy");
     }
     const HistoryReport& leader = found->second;
-    if (!may_copy(leader))
-      return rejected(view_.leader + " keeps its history in memory, so it is not copied to a disk");
     if (!std::ranges::includes(leader.applied, own_.rules.purged))
       return rejected(view_.leader + " has not completed a redaction");
     const bool is_complete = VXS_TRY(fetch(*member, leader));
@@ -279,6 +279,11 @@ class HistorySharer {
   void lead() {
     own_.error.clear();
     followed_at_ = now();
+    own_.stalled.clear();
+    for (const auto& [member, report] : peers()) {
+      if (report.seq < own_.seq && now() - advanced_at_[member.name] > kHaCopyStaleAfter)
+        own_.stalled.insert(member.name);
+    }
     if (!daemon_.notice) return;
     const client::HistoryNotice& notice = *daemon_.notice;
     client::HistoryGrant& grant = daemon_.grant;
@@ -329,17 +334,25 @@ class HistorySharer {
     return false;
   }
 
+  /// Returns true if this leader still intends to continue the copy on `host`.
+  bool needs_copy(const std::string& host, const client::HistoryNotice& notice, bool is_writing) {
+    const HistoryReport& report = reports_.at(host);
+    if (report.term != view_.term || report.seq > view_.seq || own_.followers.contains(host) ||
+        term_.fetch_attempts[host].count >= kMaxFetchAttempts)
+      return false;
+    // The history is interrupted only to close a gap.
+    if (is_writing && report.last_missing >= own_.last_missing) return false;
+    return is_better_copy(report, own_, notice.journal_start);
+  }
+
+  /// Returns the best of the needed copies for which an attempt is due.
   std::optional<std::pair<Member, HistoryReport>> find_better_copy(
       const client::HistoryNotice& notice, bool is_writing) {
     std::optional<std::pair<Member, HistoryReport>> best;
     for (const auto& [member, report] : peers()) {
-      if (report.term != view_.term || report.seq > view_.seq || !may_copy(report) ||
-          own_.followers.contains(member.name) ||
-          term_.fetch_attempts[member.name] >= kMaxFetchAttempts)
-        continue;
-      // The history is interrupted only to close a gap.
-      if (is_writing && report.last_missing >= own_.last_missing) continue;
-      if (is_better_copy(report, best ? best->second : own_, notice.journal_start))
+      if (needs_copy(member.name, notice, is_writing) &&
+          now() >= term_.fetch_attempts[member.name].next_at &&
+          (!best || is_better_copy(report, best->second, notice.journal_start)))
         best.emplace(member, report);
     }
     return best;
@@ -350,7 +363,9 @@ class HistorySharer {
     daemon_.purged.clear();
     Result<bool> is_complete = false;
     while (is_complete && !*is_complete) is_complete = fetch(member, report);
-    term_.fetch_attempts[member.name] += is_complete ? kMaxFetchAttempts : 1;
+    FetchAttempts& attempts = term_.fetch_attempts[member.name];
+    attempts.count = is_complete ? kMaxFetchAttempts : attempts.count + 1;
+    attempts.next_at = now() + std::chrono::seconds((1U << attempts.count) / 8);
     if (is_complete && !copy_.has_earlier_copies()) own_.applied = report.applied;
     if (!is_complete)
       warn_once("fetch the copy on " + member.name, tl::unexpected(is_complete.error()));
@@ -362,7 +377,8 @@ class HistorySharer {
   void admit_followers(const client::HistoryNotice& notice) {
     if (!has_caught_up() || find_better_copy(notice, true)) return;
     for (const auto& [member, report] : peers()) {
-      if (report.term == view_.term) own_.followers.insert(member.name);
+      if (report.term == view_.term && !needs_copy(member.name, notice, true))
+        own_.followers.insert(member.name);
     }
   }
 

@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import fcntl
 import itertools
 import json
 import os
@@ -26,8 +27,7 @@ OLD_BUILD = os.environ.get("VXS_OLD_BUILD_DIR")
 
 
 def history(host):
-    is_in_memory = host.settings.get("storage") == "memory"
-    return (host.ha_run / ".vxenstored" if is_in_memory else host.ha_state) / "history.git"
+    return host.ha_state / "history.git"
 
 
 def git(repository, *arguments):
@@ -229,6 +229,22 @@ class Failover(HaTest):
         self.check_history()
         self.assertIn(commit, git(history(self.b), "rev-list", "main"))
 
+    def test_hung_worker_is_reported_and_does_not_delay_a_failover(self):
+        self.c.configure(keep_free="1000000GiB")
+        self.start_aged(self.b)
+        self.start(self.c)
+        lock = os.open(history(self.b), os.O_RDONLY)
+        self.addCleanup(os.close, lock)
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        self.write(self.a)
+        for text in ("host-b is stale: it has stopped advancing", "host-c is stale: low disk space"):
+            wait_until(lambda: text in " ".join(self.a.replicate("pool", "status", check=False).stdout.split()), text)
+        self.c.cut_power()
+        self.a.cut_power()
+        self.write(self.b)
+        fcntl.flock(lock, fcntl.LOCK_UN)
+        self.check_history()
+
     def test_failover_does_not_postpone_expiry(self):
         self.b.configure(max_age="30d")
         self.start_aged(self.b, self.c)
@@ -248,6 +264,18 @@ class Absence(HaTest):
         self.write(self.b)
         self.converge()
         self.assertIn("not the leader", self.gaps(self.b))
+        self.start(self.a)
+        self.check_history()
+
+    def test_complete_copy_is_briefly_unreachable(self):
+        self.start_aged()
+        self.a.cut_power()
+        self.start(self.b)
+        self.converge()
+        self.a.ha_store["listen"] = f"{self.a.address}:12390"
+        self.start(self.a)
+        wait_until(lambda: self.b.log().count("from the copy on host-a") > 3 or earlier_copies(self.a), "it retries")
+        del self.a.ha_store["listen"]
         self.start(self.a)
         self.check_history()
 
@@ -308,23 +336,33 @@ class Redaction(HaTest):
         self.check_history(redacted=range(next(self.numbers)))
         self.assertEqual([host.name for host in self.hosts if holds(host, "swordfish")], [])
 
+    def test_rule_that_only_a_repository_has_applies_unless_it_is_withdrawn(self):
+        self.start_aged(self.b)
+        self.b.stop("serve")
+        for path in ("/leak", "/mistake"):
+            vxs(self.a, "redact", "--yes", path)
+        self.a.stop("serve")
+        # These are the guide's steps, which leave the remaining rule as 0.3.0 would.
+        self.pool.etcdctl("del", "--prefix", "/vxs/store/ha/copy/")
+        (self.a.ha_state / "redactions").unlink()
+        (history(self.a) / "vxenstored/redact-rules").write_text("/leak\n")
+        self.start(self.b)
+        self.converge()
+        self.start(self.a)
+        self.converge()
+        self.write(self.a, "/leak", "swordfish")
+        self.write(self.a, "/mistake", "harmless")
+        self.converge()
+        for host in self.running():
+            self.assertEqual((holds(host, "swordfish"), holds(host, "harmless")), (False, True))
+
 
 class Memory(HaTest):
-    def test_history_in_memory_is_copied_only_to_memory(self):
-        self.a.configure(storage="memory")
+    def test_history_stays_on_disk_if_that_of_the_host_is_in_memory(self):
         self.b.configure(storage="memory")
-        self.start(self.a)
-        self.write(self.a)
-        self.start(self.b, self.c)
-        self.converge(self.a, self.b)
-        self.assertIn("/mark", vxs(self.b, "log").stdout)
-        wait_until(lambda: "on host-c is stale: host-a keeps its history in memory" in " ".join(
-            self.a.replicate("pool", "status", check=False).stdout.split()), "the stale copy is reported")
-        self.a.cut_power()
-        self.converge(self.b)
-        self.assertEqual(self.leader(), self.b)  # It has the better copy.
-        self.assertIn("/mark", vxs(self.b, "log").stdout)
-        self.assertEqual([pack for host in self.hosts for pack in host.ha_state.rglob("*.pack")], [])
+        self.start_aged(self.b, self.c)
+        self.transfer(self.b)
+        self.check_history()
 
 
 class Restore(HaTest):
