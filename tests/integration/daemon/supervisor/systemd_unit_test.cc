@@ -121,7 +121,7 @@ TEST(Units, HaveLowSecurityExposure) {
       "CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_KILL CAP_SETGID CAP_SETUID";
   std::map<std::string, std::string> capabilities{
       {"vxenstored", change_user + " CAP_SYS_RESOURCE"},
-      {"vxenstored-archive", "CAP_CHOWN CAP_DAC_READ_SEARCH CAP_SETGID CAP_SETUID"},
+      {"vxenstored-archive", "CAP_DAC_READ_SEARCH CAP_SETGID CAP_SETUID"},
       {"vxenstored-exporter", "CAP_DAC_READ_SEARCH"},
       {"vxenstored-ha", change_user + " CAP_DAC_READ_SEARCH CAP_SETPCAP"},
       {"vxenstored-replicate", change_user + " CAP_DAC_READ_SEARCH CAP_SETPCAP"},
