@@ -360,7 +360,7 @@ groups:
 
       - alert: XenstoreCopyStale
         expr: vxenstored_problem{problem="copy-stale"} == 1
-        for: 5m
+        for: 1m
         labels: {severity: warning}
         annotations:
           summary: A copy of a history is old or missing, as seen from {{ $labels.instance }}

@@ -25,9 +25,9 @@ CHANGES = ["pin add new", "pin rm kept", "redact --yes /tool/a", "restore /tool 
 LOCAL_CHANGES = ["fsck --repair", "git tag new"]
 HOST_QUERIES = ["export out", "quota", "metrics", "wait /tool", "top requests", "top transactions"]
 HOST_CHANGES = ["import out", "stop"]
-POOL_QUERIES = ["pool", "pool status", "pool vms", "pool watch", "pool locks"]
+POOL_QUERIES = ["pool", "pool status", "pool vms", "pool watch", "pool locks", "pool copies"]
 POOL_CHANGES = [f"pool {name}" for name in
-                "release transfer recover bootstrap create add join remove renew backup restore".split()]
+                "release transfer recover bootstrap create add join remove renew replace-ca backup restore".split()]
 OTHERS = ["ingest", "web", "help", "version"]
 
 
@@ -95,7 +95,7 @@ class SourceChoiceTest(unittest.TestCase):
                   POOL_CHANGES + OTHERS)
         for parent in "", "pin ", "pool ":
             text = re.split("Global options:|Examples:", self.expect(f"vxs {parent}--help"))[0]
-            names = re.findall(r"^  ([a-z]+) ", text, re.M)
+            names = re.findall(r"^  ([a-z][a-z-]*) ", text, re.M)
             self.assertTrue(names)
             for name in names:
                 self.assertTrue(any(f"{line} ".startswith(f"{parent}{name} ") for line in listed), parent + name)
