@@ -237,7 +237,7 @@ Result<LocalLock::State> HostLocks::attach(const Attachment& attachment,
 
 Result<void> HostLocks::try_grant(const Attachment& attachment, const std::string& id) {
   if (attachment.override_unavailable) {
-    const Result<void> single = check_one_cluster(etcd_);
+    Result<void> single = check_one_cluster(etcd_);
     if (!single && (single.error().kind != Error::Kind::kIo || single.error().code != EBUSY))
       return single;
     VXS_TRY(check_listed_holders(etcd_, machine_, attachment, id));
