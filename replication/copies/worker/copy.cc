@@ -26,7 +26,7 @@ namespace fs = std::filesystem;
 /// When an epoch has more index files below kSmallPartBytes than this, they are rebuilt as one.
 constexpr std::size_t kMaxSmallParts = 8;
 constexpr std::uint64_t kSmallPartBytes = 160U << 10U;
-/// An earlier copy has this name while it is being created or deleted.
+/// A temporary copy, or an earlier one that is being created or deleted.
 constexpr const char* kUnfinishedCopy = "/vxenstored/earlier/unfinished";
 
 std::uint64_t earlier_bytes(const std::string& repository) {
@@ -150,6 +150,36 @@ Result<void> Copy::add_pack(const std::string& stem, EpochNumber epoch) {
       std::string_view(pack.index).substr(pack.index.size() - 2 * ObjectId::kSize));
   VXS_TRY(files_.publish_pack(pack, pack_name(epoch, pack.pack.checksum)));
   return compactor_->open();
+}
+
+Result<void> Copy::with_staging(const std::function<Result<void>(Copy&)>& work) {
+  Copy staging(files_.env(), files_.path() + kUnfinishedCopy, log_);
+  const auto result = staging.open("").and_then([&] {
+    staging.record_.max_bytes = own_allowance();
+    return work(staging);
+  });
+  const auto removed = remove_tree(staging.files_.path());
+  return result ? removed : result;
+}
+
+Result<void> Copy::take_objects(Copy& staging) {
+  for (const PackCompactor::Pack& pack : staging.compactor_->packs())
+    VXS_TRY(add_pack(staging.files_.path() + "/objects/pack/" + pack.name, pack.epoch));
+  progress_.unindexed += staging.progress_.unindexed;
+  // An adopted epoch can have holes.
+  auto shallow = VXS_TRY(files_.read_shallow());
+  auto added = VXS_TRY(staging.files_.read_shallow());
+  shallow.merge(added);
+  VXS_TRY(files_.write_shallow(shallow));
+  for (const BranchIndex branch : kBranches) {
+    const std::string prefix = epoch_ref_prefix(branch);
+    const auto names = VXS_TRY(staging.files_.ref_names(prefix));
+    for (const std::string& name : names) {
+      const ObjectId id = VXS_TRY(staging.files_.read_ref(prefix + name));
+      VXS_TRY(files_.write_ref(prefix + name, id));
+    }
+  }
+  return {};
 }
 
 Result<void> Copy::remove_index_files(

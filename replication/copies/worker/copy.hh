@@ -2,6 +2,7 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -43,6 +44,8 @@ class Copy {
   }
   /// The size of the packs and the index of each epoch.
   [[nodiscard]] EpochNumbers sizes();
+  /// Includes superseded packs, but not the earlier copies.
+  [[nodiscard]] std::uint64_t own_bytes();
   /// The part of the allowance that the earlier copies leave; 0 means unlimited.
   [[nodiscard]] std::uint64_t own_allowance();
   /// A frozen copy fetches only to replace an oversized epoch with its end.
@@ -50,6 +53,10 @@ class Copy {
 
   /// Moves `<stem>.pack` and `<stem>.idx` into an epoch.
   [[nodiscard]] Result<void> add_pack(const std::string& stem, EpochNumber epoch);
+  /// Calls `work` with an empty, temporary copy that has the same allowance.
+  [[nodiscard]] Result<void> with_staging(const std::function<Result<void>(Copy&)>& work);
+  /// Moves the objects of a temporary copy here. Its epoch must be added to the list next.
+  [[nodiscard]] Result<void> take_objects(Copy& staging);
   /// Replaces the list, and deletes all other epochs. Uses `head` if the list ends there.
   [[nodiscard]] Result<void> set_epochs(std::vector<Epoch> epochs, const RecordedHead& head = {});
   /// Replaces the missing periods. Omits the parts of `not-copied` ones that the copy has.
@@ -85,7 +92,6 @@ class Copy {
   Result<void> remove_index_files(
       const std::function<bool(EpochNumber, std::uint64_t)>& is_selected);
   EpochNumbers fingerprints();
-  std::uint64_t own_bytes();
 
   RepositoryFiles files_;
   std::vector<std::string>& log_;

@@ -146,10 +146,16 @@ class Fetcher {
       for (std::size_t older = 0; older < i; ++older)
         removals.emplace(epochs[older].number, LossCause::kNotCopied);
     }
+    unwanted_ = removals;
+    // The newest changes stay until others have arrived.
+    if (!copy_.epochs().empty()) {
+      const auto newest = removals.find(copy_.epochs().back().number);
+      if (newest != removals.end() && newest->second == LossCause::kNotCopied)
+        removals.erase(newest);
+    }
     for (const auto& [number, cause] : removals) {
       if (find_epoch(copy_.epochs(), number) != nullptr) dropped_.insert(number);
     }
-    unwanted_ = removals;
     return copy_.drop(removals);
   }
 
@@ -157,10 +163,12 @@ class Fetcher {
   Result<bool> fetch_epoch(const Epoch& offered, Deadline deadline) {
     while (progress_.sizes.contains(offered.number) && !unwanted_.contains(offered.number) &&
            !dropped_.contains(offered.number)) {
-      const auto next = VXS_TRY(choose_start(offered));
-      if (!next) break;
+      const Step step = VXS_TRY(choose_step(offered));
+      if (step == Step::kNone) break;
       if (slices_++ != 0 && SteadyClock::now() >= deadline) return false;
-      VXS_TRY(extend(*next, offered));
+      if (step == Step::kExtend) VXS_TRY(extend(offered));
+      if (step == Step::kTrim) VXS_TRY(trim(offered));
+      if (step == Step::kRestart) VXS_TRY(restart(start_of(offered), offered));
       VXS_TRY(make_room());
     }
     return true;
@@ -176,30 +184,33 @@ class Fetcher {
     return result;
   }
 
-  /// Returns the part of the epoch that the next slice continues, or nullopt if there is none.
-  Result<std::optional<Epoch>> choose_start(const Epoch& offered) {
+  /// What a copy does next with an epoch.
+  enum class Step : std::uint8_t { kNone, kExtend, kTrim, kRestart };
+
+  Result<Step> choose_step(const Epoch& offered) {
     const std::uint64_t allowance = copy_.own_allowance();
     const std::uint64_t offered_size = manifest_.sizes.at(offered.number);
     const bool is_newest = is_current_ && &offered == &manifest_.epochs.back();
     const Epoch* own = held(offered);
     const std::uint64_t size = own == nullptr ? offered_size : copy_.sizes()[offered.number];
-    if (is_newest && allowance != 0 && size > retained_bytes(allowance))
-      return trim(offered, std::max(size, offered_size));
-    if (own != nullptr) {
-      const bool can_grow = is_trimmed(*own) && !is_trimmed(offered) && trims_ == 0 &&
-                            is_current_ && (allowance == 0 || allowance / 2 > offered_size);
-      const bool is_cut_off = is_trimmed(offered) && offered.start.seq > own->end.seq;
-      if (!can_grow && !(is_cut_off && is_newest)) {
-        if (own->end.heads == offered.end.heads) return std::nullopt;
-        if (is_newest && !manifest_.is_copy) return *own;
-        if (!VXS_TRY(source_.continues(*own))) return std::nullopt;
-        return *own;
-      }
-      VXS_TRY(drop_up_to(offered));
+    if (is_newest && allowance != 0 && size > retained_bytes(allowance)) return Step::kTrim;
+    if (own == nullptr) {
+      const bool replaces = offered.is_adopted && !copy_.epochs().empty() &&
+                            copy_.epochs().front().number < offered.number;
+      return replaces ? Step::kRestart : Step::kExtend;
     }
-    Epoch empty = offered;
-    empty.end = empty.start;
-    return empty;
+    const bool can_grow = is_trimmed(*own) && !is_trimmed(offered) && trims_ == 0 && is_current_ &&
+                          (allowance == 0 || allowance / 2 > offered_size);
+    const bool is_cut_off = is_trimmed(offered) && offered.start.seq > own->end.seq;
+    if (can_grow || (is_cut_off && is_newest)) return Step::kRestart;
+    if (own->end.heads == offered.end.heads) return Step::kNone;
+    if (is_newest && !manifest_.is_copy) return Step::kExtend;
+    return VXS_TRY(source_.continues(*own)) ? Step::kExtend : Step::kNone;
+  }
+
+  static Epoch start_of(Epoch epoch) {
+    epoch.end = epoch.start;
+    return epoch;
   }
 
   Result<void> drop_up_to(const Epoch& last) {
@@ -213,42 +224,75 @@ class Fetcher {
   }
 
   /// Starts again with as much of the epoch's end as fills a third of the allowance.
-  Result<std::optional<Epoch>> trim(const Epoch& offered, std::uint64_t size) {
+  Result<void> trim(const Epoch& offered) {
     const std::uint64_t allowance = copy_.own_allowance();
-    VXS_TRY(drop_up_to(offered));
     // Commits differ in size, so the second attempt takes only the last one.
     if (trims_ == 2 || offered.tree_bytes > allowance)
       progress_.unfit = {{offered.number, allowance}};
     if (progress_.unfit.contains(offered.number) &&
-        allowance / 5 <= progress_.unfit[offered.number] / 4)
+        allowance / 5 <= progress_.unfit[offered.number] / 4) {
+      if (copy_.own_bytes() > allowance) VXS_TRY(drop_up_to(offered));
       return rejected(fmt::format("the newest tree does not fit into {}", format_size(allowance)),
                       "raise copies-max-size or free disk space");
+    }
+    const std::uint64_t size =
+        std::max(copy_.sizes()[offered.number], manifest_.sizes.at(offered.number));
     Epoch tail = offered;
     tail.is_adopted = true;
     tail.start.heads = offered.end.heads;
     if (trims_++ == 0)
       tail.start.heads = VXS_TRY(source_.find_tail(offered, 3 * size / allowance + 1));
-    tail.end = tail.start;
-    return tail;
+    return restart(start_of(tail), offered);
   }
 
-  Result<void> extend(const Epoch& part, const Epoch& offered) {
-    auto longer = source_.fetch_slice(copy_, part);
+  /// Replaces the epoch and all older ones with the commits after `part`. The source may die at any
+  /// time, so nothing is dropped before they have arrived, unless the disk cannot hold both.
+  Result<void> restart(Epoch part, const Epoch& offered) {
+    const std::uint64_t allowance = copy_.own_allowance();
+    const std::uint64_t needed = std::min(allowance / 2, manifest_.sizes.at(offered.number));
+    if (copy_.files().env().space(copy_.files().path()).free < needed) VXS_TRY(drop_up_to(offered));
+    return copy_.with_staging([&](Copy& staging) -> Result<void> {
+      do {
+        part = VXS_TRY(fetch_slice(staging, part));
+        VXS_TRY(staging.set_epochs({part}));
+      } while (part.end.heads != offered.end.heads &&
+               (allowance == 0 || staging.sizes()[part.number] <= allowance));
+      // The next attempt to trim takes less.
+      if (part.end.heads != offered.end.heads && part.start.heads != offered.start.heads) return {};
+      VXS_TRY(drop_up_to(offered));
+      VXS_TRY(copy_.take_objects(staging));
+      return publish(part, offered);
+    });
+  }
+
+  Result<void> extend(const Epoch& offered) {
+    const Epoch* own = held(offered);
+    const Epoch part = own == nullptr ? start_of(offered) : *own;
+    const Epoch longer = VXS_TRY(fetch_slice(copy_, part));
+    return publish(longer, offered);
+  }
+
+  Result<Epoch> fetch_slice(Copy& target, const Epoch& part) {
     std::uint64_t& commits = progress_.slice_commits;
+    auto longer = source_.fetch_slice(target, part, commits);
     if (!longer) {
       const Error& error = longer.error();
       if (error.code == EFBIG && commits == 1)
-        progress_.unfit = {{offered.number, copy_.own_allowance()}};
+        progress_.unfit = {{part.number, copy_.own_allowance()}};
       // Unusually large commits can exceed a limit on either side.
       if (error.code != EPIPE) commits = std::max<std::uint64_t>(commits / 8, 1);
-      if (error.kind == Error::Kind::kDamaged) VXS_TRY(copy_.verify(part.number));
+      if (error.kind == Error::Kind::kDamaged) VXS_TRY(target.verify(part.number));
       return with_context(fmt::format("cannot fetch epoch {}", part.number), error);
     }
     commits = std::min(commits * 2, Progress::kMaxSliceCommits);
-    longer->dates = offered.dates;
+    return longer;
+  }
+
+  Result<void> publish(Epoch part, const Epoch& offered) {
+    part.dates = offered.dates;
     std::vector<Epoch> epochs = copy_.epochs();
-    std::erase_if(epochs, [&](const Epoch& epoch) { return longer->owns(epoch.number); });
-    epochs.insert(std::ranges::upper_bound(epochs, part.number, {}, &Epoch::number), *longer);
+    std::erase_if(epochs, [&](const Epoch& epoch) { return part.owns(epoch.number); });
+    epochs.insert(std::ranges::upper_bound(epochs, part.number, {}, &Epoch::number), part);
     if (epochs.back().end.heads == manifest_.head.heads) VXS_TRY(take_head_files());
     return copy_.set_epochs(std::move(epochs), is_current_ ? manifest_.head : RecordedHead());
   }

@@ -82,10 +82,10 @@ Result<void> Source::download(Copy& copy, const Slice& slice, const BranchHeads&
   return file->sync();
 }
 
-Result<Epoch> Source::fetch_slice(Copy& copy, Epoch held) {
+Result<Epoch> Source::fetch_slice(Copy& copy, Epoch held, std::uint64_t commits) {
   RepositoryFiles& files = copy.files();
   const bool is_new = find_epoch(copy.epochs(), held.number) == nullptr;
-  Slice slice = VXS_TRY(request_slice(held, copy.progress().slice_commits));
+  Slice slice = VXS_TRY(request_slice(held, commits));
   if (slice.heads[kMainBranch].is_null() || (!is_new && slice.heads == held.end.heads))
     return invalid("the source does not continue the copy");
   // Only an adopted epoch may have boundaries other than its start.

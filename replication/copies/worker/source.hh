@@ -21,7 +21,7 @@ class Source {
   [[nodiscard]] Result<BranchHeads> find_tail(const Epoch& epoch, std::uint64_t divisor);
   /// Fetches the slice after the end of `held`, verifies it, and publishes its objects. Returns the
   /// longer epoch, for the copy's list. For a new epoch, `held` must end at its start.
-  [[nodiscard]] Result<Epoch> fetch_slice(Copy& copy, Epoch held);
+  [[nodiscard]] Result<Epoch> fetch_slice(Copy& copy, Epoch held, std::uint64_t commits);
   /// Switches the stream to an earlier copy. Only this method can be called again afterwards.
   [[nodiscard]] Result<Source> open_earlier(std::uint64_t name);
 

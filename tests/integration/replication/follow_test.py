@@ -420,6 +420,30 @@ class Faults(CopyTest):
         output = follower.communicate(timeout=TIMEOUT)[0]
         return follower.returncode, output
 
+    def test_source_dies_while_the_copy_starts_again(self):
+        def die(message, is_pack):
+            if is_pack:
+                raise ConnectionError
+            return message
+        # The epoch is trimmed, an oversized epoch follows, or a trimmed epoch is fetched in full.
+        for max_bytes, count, ends_epoch in (0, 800, False), (0, 10, True), (200 * KIB, 150, False):
+            with self.subTest(count):
+                self.setUp()
+                self.start()
+                self.host.work(count, 2000)
+                self.host.write("/evidence", "fingerprint")
+                self.copy.follow(self.host, max_bytes=max_bytes)
+                if ends_epoch:
+                    self.host.end_epoch()
+                    self.host.work(800, 2000)
+                self.assertEqual(self.intercept(die)[0], 1)
+                self.assertIn("fingerprint", self.copy.query("log", "/evidence"))
+                self.host.work()
+                self.assertLess(self.copy.follow(self.host, max_bytes=MIB)["bytes"], MIB)
+                self.assertEqual(self.copy.git("for-each-ref"), self.host.git("for-each-ref"))
+                self.assertEqual(self.copy.earlier(), [])
+                self.copy.verify()
+
     def test_hostile_packs_change_nothing(self):
         self.start()
         self.converge()
