@@ -138,13 +138,15 @@ Result<void> HostFollower::follow_host(const CopyPlan& plan, bool is_in_use) {
                   .and_then(parse_offer));
   sharing_ = offer.sharing;
   const bool is_holder = must_hold(plan, context_.name, host_);
-  if (sharing_ == Sharing::kOptedOut && (has_directory(false) || (is_holder && generation_ == 0))) {
+  if ((sharing_ == Sharing::kOptedOut || offer.is_redacted) &&
+      (has_directory(false) || (is_holder && generation_ == 0))) {
     // The new generation reaches the holders that are away, even if the host dies first.
     VXS_TRY(is_holder ? delete_older_than(generation_ + 1)
                       : delete_copy(context_.paths.copy(host_, false)));
   }
-  // Like the host, a holder keeps the history from before a switch to memory.
-  if (sharing_ == Sharing::kInMemory && !is_in_use) return {};
+  // Like the host, a holder keeps the history from before a switch to memory. Another holder may
+  // have seen more of its changes and redactions.
+  if (sharing_ == Sharing::kInMemory && !is_in_use) return follow_holders(plan, plan.survey);
   is_in_memory_ =
       sharing_ == Sharing::kInMemory || (plan.avoids_disk && !is_holder && !has_directory(false));
   if (!is_in_memory_ || sharing_ == Sharing::kOptedOut)

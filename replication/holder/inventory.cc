@@ -24,21 +24,23 @@ std::string_view sharing_name(Sharing sharing) {
 }
 
 std::string format_offer(const Offer& offer) {
-  return fmt::format("sharing={} stamp={} age-us={}", sharing_name(offer.sharing),
+  return fmt::format("sharing={} stamp={} age-us={} redacted={:d}", sharing_name(offer.sharing),
                      offer.state.stamp.empty() ? "-" : offer.state.stamp,
-                     std::min(offer.state.age_us, kMaxPeerNumber));
+                     std::min(offer.state.age_us, kMaxPeerNumber), offer.is_redacted);
 }
 
 Result<Offer> parse_offer(std::string_view text) {
   FieldReader fields(text);
   const auto* const sharing = std::ranges::find(kSharingNames, fields.word("sharing"));
   SourceState state{.stamp = fields.word("stamp"), .age_us = fields.number<std::int64_t>("age-us")};
+  const bool is_redacted = fields.number<int>("redacted") != 0;
   if (!fields.is_valid() || sharing == kSharingNames.end() || state.stamp.size() > kMaxStampBytes ||
       state.age_us > kMaxPeerNumber) {
     return damaged("the description of the history is malformed");
   }
   if (state.stamp == "-") state.stamp.clear();
-  return Offer{static_cast<Sharing>(sharing - kSharingNames.begin()), std::move(state)};
+  return Offer{static_cast<Sharing>(sharing - kSharingNames.begin()), std::move(state),
+               is_redacted};
 }
 
 void CopyEntry::advance(std::chrono::nanoseconds elapsed) {

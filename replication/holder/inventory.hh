@@ -35,6 +35,8 @@ enum class Sharing : std::uint8_t {
 struct Offer {
   Sharing sharing = Sharing::kShared;
   SourceState state{};  ///< without a stamp if there is nothing to fetch
+  /// A history in memory has been redacted. That has not scanned the copies from before the switch.
+  bool is_redacted = false;
 };
 [[nodiscard]] std::string format_offer(const Offer& offer);
 [[nodiscard]] Result<Offer> parse_offer(std::string_view text);

@@ -39,11 +39,15 @@ OwnHistory::Description OwnHistory::describe(const config::Config& config) {
   const std::int64_t age_us = meter_.age_us();
   lock.unlock();
   // The daemon may not have applied a change of `storage` yet, in either direction.
-  config::Config in_memory = config;
-  in_memory.history_storage = config::HistoryStorage::kMemory;
-  if (config.history_storage == in_memory.history_storage ||
-      own.repository == in_memory.history_dir())
+  const bool wants_memory = config.history_storage == config::HistoryStorage::kMemory;
+  config::Config before = config;
+  before.history_storage =
+      wants_memory ? config::HistoryStorage::kDisk : config::HistoryStorage::kMemory;
+  const bool is_pending = own.repository == before.history_dir();
+  if (wants_memory != is_pending) {
     own.offer.sharing = Sharing::kInMemory;
+    own.offer.is_redacted = has_redactions(own.repository);
+  }
   own.offer.state =
       history_state(own.repository, age_us, config.history_max_age.count()).value_or(SourceState());
   return own;

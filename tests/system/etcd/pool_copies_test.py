@@ -285,8 +285,10 @@ class Copies(unittest.TestCase):
         with pool_with_holders(1) as (pool, holder):
             a, b = (pool.add(name, runs_etcd=False, aged=False) for name in ("host-a", "host-b"))
             note(a, "on-disk", holder)
+            a.settings["storage"] = "memory"
+            a.start()
+            note(a, "until-the-reboot", holder)
             a.shut_down()
-            a.configure(storage="memory")
             a.boot()
             for host in a, b:
                 note(host, "volatile")
@@ -302,7 +304,7 @@ class Copies(unittest.TestCase):
             self.assertTrue(has_value(copy_of(a, holder), "on-disk"))
             self.assertEqual(list(copy_of(a, holder).glob("vxenstored/earlier/*")), [])
             self.assertFalse(stores(copy_of(a, holder), "volatile"))
-            pool.administer("copies", "--delete", "host-a")
+            self.assertIn("before the switch to memory will be deleted", a.vxs("redact", "--yes", "/note").stdout)
             wait_until(lambda: not copy_of(a, holder).exists(), "the copy on disk is deleted")
 
     def test_faults(self):

@@ -95,7 +95,7 @@ TEST(CopyInventory, RejectsHostileEntries) {
   // One host's dates must not invalidate the whole list.
   EXPECT_TRUE(
       parse_inventory(format_inventory({{"a", {.offer = {.state = {.age_us = INT64_MAX}}}}})));
-  EXPECT_FALSE(parse_offer("sharing=future stamp=a1 age-us=5"));
+  EXPECT_FALSE(parse_offer("sharing=future stamp=a1 age-us=5 redacted=0"));
 }
 
 }  // namespace

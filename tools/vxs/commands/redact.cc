@@ -185,6 +185,13 @@ class Redactor {
                                  format_size(bytes), format_size(usage_.bytes)));
     if (!pins.empty())
       out_.write(fmt::format("These pins will be lost: {}\n", fmt::join(pins, ", ")));
+    if (location_.history_dir.starts_with(location_.runtime_dir + '/')) {
+      out_.write(
+          fmt::format("The history is in memory. Any {}/history.git.before-* is not scanned.\n",
+                      location_.state_dir));
+      if (location_.is_in_pool)
+        out_.write("The pool's copies from before the switch to memory will be deleted.\n");
+    }
     out_.write("Archives and clones keep any values that they have already received.\n");
     out_.flush();
   }
