@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <stdexcept>
 #include <string>
+#include <utility>
 
 #include "tests/support/shell.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -27,5 +28,12 @@ inline void restart_with_aged_store(VxenstoredProcess& daemon) {
   copy_aged_store(daemon.state_dir());
   daemon.restart();
 }
+
+/// A daemon that has started from the aged store.
+struct AgedVxenstored : VxenstoredProcess {
+  explicit AgedVxenstored(VxenstoredOptions options = {}) : VxenstoredProcess(std::move(options)) {
+    restart_with_aged_store(*this);
+  }
+};
 
 }  // namespace vxs::support

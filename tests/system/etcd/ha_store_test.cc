@@ -57,8 +57,7 @@ bool write(const HaHost& host, const std::string& path, const std::string& value
 
 // Makes the aged store the HA store, and starts the host "a" with its history.
 std::unique_ptr<HaHost> start_aged_host(const EtcdCluster& etcd) {
-  support::VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
-  support::restart_with_aged_store(daemon);
+  support::AgedVxenstored daemon({.parent_dir = "/dev/shm"});
   EXPECT_EQ(daemon.terminate(), 0);
   return std::make_unique<HaHost>(etcd, "a", std::vector<std::string>(), [&](const HaHost& host) {
     const CompletedProcess result = run_program(replicate_command(

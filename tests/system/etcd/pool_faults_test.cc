@@ -7,12 +7,12 @@
 #include <functional>
 
 #include "replication/vms/pool_reader.hh"
+#include "tests/support/aged_store.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/long_run.hh"
 #include "tests/support/replication/fake_toolstack.hh"
-#include "tests/support/vxenstored_process.hh"
 #include "tests/system/etcd/etcd_cluster.hh"
 #include "tests/system/etcd/replicate.hh"
 
@@ -116,7 +116,7 @@ class PoolFaults : public testing::Test {
 
 TEST_F(PoolFaults, GuestsValuesNeverReachEtcdDespiteRemovedOptions) {
   support::FakeMachine machine;
-  const support::VxenstoredProcess host({.machine = machine.dir()});
+  const support::AgedVxenstored host({.machine = machine.dir()});
   support::WireClient toolstack(host.socket_path());
   start_vm(machine.machine(), toolstack, 1, uuid(1, 1), "tenant");
   support::FakeGuest guest(machine.machine(), 1);
@@ -252,8 +252,8 @@ TEST_F(PoolFaults, SlowListingDoesNotMakeHostsUnreachable) {
 
 TEST_F(PoolFaults, DetectsDoubleStartByNameAndByWritableDisk) {
   support::FakeMachine machine_a, machine_b;
-  const support::VxenstoredProcess host_a({.machine = machine_a.dir()});
-  const support::VxenstoredProcess host_b({.machine = machine_b.dir()});
+  const support::AgedVxenstored host_a({.machine = machine_a.dir()});
+  const support::AgedVxenstored host_b({.machine = machine_b.dir()});
   support::WireClient xl_a(host_a.socket_path()), xl_b(host_b.socket_path());
   // Writes the nodes of libxl's device_disk_add() that describe the disk.
   const auto attach = [](support::WireClient& xl, int domid, const std::string& params,

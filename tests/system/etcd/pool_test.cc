@@ -8,9 +8,9 @@
 #include <set>
 
 #include "replication/leader/leader_key.hh"
+#include "tests/support/aged_store.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
-#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 #include "tests/system/etcd/etcd_cluster.hh"
 #include "tests/system/etcd/ha_host.hh"
@@ -72,7 +72,7 @@ class Pool : public testing::Test {
   }
 
   EtcdCluster etcd_{1};
-  support::VxenstoredProcess host_;
+  support::AgedVxenstored host_;
 };
 
 TEST_F(Pool, MirrorResumesAfterRestart) {
@@ -104,7 +104,7 @@ TEST_F(Pool, MirrorRecoversFromEtcdOutageAndDataLoss) {
 TEST(FullEtcd, Bug_ReportsFullDatabaseAlthoughReadsSucceed) {
   EtcdCluster etcd(1, {"--quota-backend-bytes", "300000"});
   etcd.fill();
-  const support::VxenstoredProcess host({.parent_dir = "/dev/shm"});
+  const support::AgedVxenstored host({.parent_dir = "/dev/shm"});
   const std::string log = host.dir() + "/mirror.log";
   const auto mirror = start_replicate(etcd.addresses(), "host-a", {"mirror"}, log);
   EXPECT_TRUE(eventually([&] {

@@ -12,6 +12,7 @@
 #include "replication/leader/leader_key.hh"
 #include "replication/vms/vm_entry.hh"
 #include "store/base/version.hh"
+#include "tests/support/aged_store.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
@@ -19,7 +20,6 @@
 #include "tests/support/prerequisites.hh"
 #include "tests/support/replication/fake_toolstack.hh"
 #include "tests/support/stock_daemon.hh"
-#include "tests/support/vxenstored_process.hh"
 #include "tests/system/etcd/etcd_cluster.hh"
 #include "tests/system/etcd/replicate.hh"
 
@@ -90,7 +90,7 @@ class PoolVms : public testing::Test {
 
 TEST_F(PoolVms, ListsVmsOnVxenstoredAndStockHosts) {
   FakeMachine machine_a, machine_b;
-  const VxenstoredProcess host_a({.machine = machine_a.dir()});
+  const AgedVxenstored host_a({.machine = machine_a.dir()});
   const StockDaemon host_b = StockDaemon::start_c(dir_.path(), "", machine_b.dir());
   WireClient toolstack_a(host_a.socket_path()), toolstack_b(host_b.socket_path());
   start_vm(machine_a.machine(), toolstack_a, 5, kWeb, "web-1");
@@ -144,8 +144,8 @@ TEST_F(PoolVms, WarnsAboutDuplicateVmsAndUnreachableHosts) {
 // renamed to NAME, and the sender's domain is destroyed.
 TEST_F(PoolVms, MigrationIsNeverReportedAsDuplicate) {
   FakeMachine machine_a, machine_b;
-  const VxenstoredProcess host_a({.machine = machine_a.dir()});
-  const VxenstoredProcess host_b({.machine = machine_b.dir()});
+  const AgedVxenstored host_a({.machine = machine_a.dir()});
+  const AgedVxenstored host_b({.machine = machine_b.dir()});
   WireClient sender(host_a.socket_path()), receiver(host_b.socket_path());
   start_vm(machine_a.machine(), sender, 7, kWeb, "web");
   start_vm(machine_b.machine(), receiver, 7, kWeb, "web--incoming");
@@ -182,7 +182,7 @@ TEST_F(PoolVms, MigrationIsNeverReportedAsDuplicate) {
 }
 
 TEST_F(PoolVms, ShowsXenstoreVersionAndReachability) {
-  VxenstoredProcess host_a;
+  AgedVxenstored host_a;
   const StockDaemon host_b = StockDaemon::start_c(dir_.path());
   const auto mirror_a = start_mirror("host-a", host_a.socket_path());
   const auto mirror_b = start_mirror("host-b", host_b.socket_path());
@@ -215,7 +215,7 @@ TEST_F(PoolVms, WebUiListsVmsAndHostReachability) {
   support::require_package("curl", "command -v curl");
   put_host("host-a", kReachableAge, long_running_vm(kWeb, "web"));
   put_host("host-b", 300, long_running_vm(kDb, "db"));
-  const VxenstoredProcess local_daemon;
+  const AgedVxenstored local_daemon;
   ASSERT_TRUE(eventually(
       [&] { return std::filesystem::exists(local_daemon.state_dir() + "/history.git/HEAD"); }));
   const std::string config = dir_.path() + "/toml";
