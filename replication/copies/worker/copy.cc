@@ -148,8 +148,7 @@ Result<void> Copy::add_pack(const std::string& stem, EpochNumber epoch) {
   pack.pack.spool_path = stem + ".pack";
   pack.pack.checksum = ObjectId::from_raw(
       std::string_view(pack.index).substr(pack.index.size() - 2 * ObjectId::kSize));
-  VXS_TRY(files_.publish_pack(pack, pack_name(epoch, pack.pack.checksum)));
-  return compactor_->open();
+  return compactor_->import_pack(pack, epoch);
 }
 
 Result<void> Copy::with_staging(const std::function<Result<void>(Copy&)>& work) {

@@ -136,6 +136,13 @@ Result<void> PackCompactor::publish_pack(const FinishedPack& pack, EpochNumber e
   return {};
 }
 
+Result<void> PackCompactor::import_pack(const FinishedPack& pack, EpochNumber epoch) {
+  VXS_TRY(publish_pack(pack, epoch));
+  const auto obsolete_list = VXS_TRY(files_.read_state("obsolete"));
+  if (find_deadline(obsolete_list, pack_name(epoch, pack.pack.checksum))) VXS_TRY(write_obsolete());
+  return open();
+}
+
 void PackCompactor::forget(const std::function<bool(EpochNumber)>& is_selected) {
   const auto matches = [&](const std::string& name) {
     return is_selected(parse_epoch_file(name).epoch);

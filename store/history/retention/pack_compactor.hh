@@ -56,6 +56,9 @@ class PackCompactor {
   [[nodiscard]] Result<void> open();
   /// Publishes and registers a pack of the current epoch or the next one. Error: kIo.
   [[nodiscard]] Result<void> publish_pack(const FinishedPack& pack, EpochNumber epoch);
+  /// Publishes a pack of any epoch, even one that was once superseded, and calls open(). Error:
+  /// kIo.
+  [[nodiscard]] Result<void> import_pack(const FinishedPack& pack, EpochNumber epoch);
   /// Forgets the packs of the selected epochs, including superseded ones. The caller removes them.
   void forget(const std::function<bool(EpochNumber)>& is_selected);
   /// The live (not superseded) packs.

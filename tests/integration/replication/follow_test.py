@@ -512,6 +512,22 @@ class Faults(CopyTest):
         reader.maintain()
         self.converge(reader)
 
+    def test_superseded_pack_is_fetched_again(self):
+        self.start()
+        behind = self.machine()
+        self.converge(behind)
+        self.converge(self.copy, behind)
+        [first] = self.copy.packs()
+        self.host.end_epoch()
+        self.converge()
+        self.assertIn(first.stem, (self.copy.history / "vxenstored/obsolete").read_text())
+        for pack in self.copy.packs():
+            pack.write_bytes(bytes(100))
+        self.copy.maintain()
+        self.copy.follow(behind)
+        self.assertIn(first, self.copy.packs())
+        self.converge()
+
     def test_damaged_copy_heals(self):
         self.start(3)
         self.converge()
