@@ -1,11 +1,12 @@
 #include "tools/vxs/web/command_response.hh"
 
-#include <fcntl.h>
+#include <sys/auxv.h>
 #include <sys/wait.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
-#include <cerrno>
+#include <filesystem>
 #include <nlohmann/json.hpp>
 #include <system_error>
 #include <utility>
@@ -29,16 +30,24 @@ T value_or_throw(Result<T> result) {
   throw std::system_error(result.error().code, std::generic_category(), "cannot start vxs");
 }
 
-/// Starts another vxs process. /proc/self/exe refers to the running binary even after a package
-/// upgrade.
+/// /proc/self/exe refers to the running binary even after a package upgrade. Without /proc, returns
+/// the path by which this process was executed.
+std::string own_program() {
+  constexpr const char* kLink = "/proc/self/exe";
+  // NOLINTNEXTLINE(performance-no-int-to-ptr)
+  const auto* const path = reinterpret_cast<const char*>(::getauxval(AT_EXECFN));
+  if (path == nullptr || ::access(kLink, F_OK) == 0) return kLink;
+  return std::filesystem::path(".") / path;  // The slash prevents a search of PATH.
+}
+
+/// Starts another vxs process. Its input is an empty pipe, because a chroot may lack /dev/null.
 Result<Subprocess> start_vxs(std::vector<std::string> args, int stdout_fd, int stderr_fd) {
-  const Descriptor null(::open("/dev/null", O_RDONLY | O_CLOEXEC));
-  if (!null) return os_error("cannot open /dev/null", errno);
-  return Subprocess::start(
-      {.arguments = std::move(args),
-       .program = "/proc/self/exe",
-       .descriptors = {
-           {STDIN_FILENO, null.get()}, {STDOUT_FILENO, stdout_fd}, {STDERR_FILENO, stderr_fd}}});
+  const Pipe input = VXS_TRY(make_pipe());
+  return Subprocess::start({.arguments = std::move(args),
+                            .program = own_program(),
+                            .descriptors = {{STDIN_FILENO, input.read_end.get()},
+                                            {STDOUT_FILENO, stdout_fd},
+                                            {STDERR_FILENO, stderr_fd}}});
 }
 
 /// Maps a vxs exit code (tools/vxs/context/exit_code.hh) to an HTTP status.
