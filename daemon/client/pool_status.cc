@@ -30,6 +30,7 @@ bool parse_pool_status(const std::string& text, PoolStatus& status) {
   WireJson json = WireJson::parse(text, nullptr, false);
   std::vector<Words> problems;
   if (!json.is_object() || !decode(json["problems"], problems)) return false;
+  status.is_witness = json["witness"] == true;
   for (const Words& problem : problems) {
     if (problem.size() < 3) return false;
     const auto* const kind = std::ranges::find(kProblemKinds, problem[0], &ProblemKind::name);
@@ -70,7 +71,7 @@ std::string pool_status_path(const std::string& socket) {
 }
 
 std::string to_text(const PoolStatus& status) {
-  WireJson json{{"problems", WireJson::array()}};
+  WireJson json{{"problems", WireJson::array()}, {"witness", status.is_witness}};
   for (const auto& [kind, message, advice] : status.problems) {
     json["problems"].push_back(encode(Words{std::string(kind.name), message, advice}));
   }

@@ -19,6 +19,7 @@ struct PoolProblem {
 
 struct PoolStatus {
   std::vector<PoolProblem> problems;
+  bool is_witness = false;  ///< This machine runs no VMs, and so needs no Xenstore.
   // for_each_field() describes these figures. Each is nullopt if it is unknown.
   std::optional<Count> hosts, hosts_up, disk_locks, certificate_expiry;
   std::optional<Count> etcd_members, etcd_members_up, etcd_database_bytes, etcd_quota_bytes;

@@ -49,12 +49,14 @@ void publish_peer_report(Etcd& etcd, const PoolSnapshot& snapshot) {
 /// Owns the file of daemon/client/pool_status.hh.
 class PoolStatusFile {
  public:
-  explicit PoolStatusFile(std::string path) : path_(std::move(path)) {}
+  PoolStatusFile(std::string path, const CopyService& copies)
+      : path_(std::move(path)), copies_(copies) {}
   ~PoolStatusFile() { (void)std::remove(path_.c_str()); }
   PoolStatusFile(const PoolStatusFile&) = delete;
   PoolStatusFile& operator=(const PoolStatusFile&) = delete;
 
-  void write(const client::PoolStatus& status) {
+  void write(client::PoolStatus status) {
+    status.is_witness = copies_.is_witness();
     (void)process::make_directory(std::filesystem::path(path_).parent_path(),
                                   process::kPublicDirectoryMode);
     const auto written = replace_file(path_, client::to_text(status));
@@ -69,12 +71,13 @@ class PoolStatusFile {
 
  private:
   const std::string path_;
+  const CopyService& copies_;
   bool is_failing_ = false;
 };
 
 void monitor_pool(const std::stop_token& stop, const Options& options, bool lists_vms,
                   const std::string& socket, const CopyService& copies) {
-  PoolStatusFile file(client::pool_status_path(socket));
+  PoolStatusFile file(client::pool_status_path(socket), copies);
   file.write_no_result("vxenstored-replicate has only just started");
   ClientOptions client = options.etcd;
   client.call_timeout = std::max(client.call_timeout, std::chrono::milliseconds(1000));

@@ -162,6 +162,16 @@ class Copies(unittest.TestCase):
                 for host in deleted, private:
                     wait_until(lambda: not copy_of(host, machine).exists(), f"the copy of {host.name} is deleted")
 
+    def test_only_a_host_needs_a_daemon(self):
+        with pool_with_holders(1) as (pool, witness):
+            host = pool.add("host-a", runs_etcd=False, aged=False, start=False)
+            host.start()
+            for machine in witness, host:
+                wait_until(lambda: "1 of 1 host up" in machine.vxs("status", check=False).stdout, "the pool is checked")
+            wait_until(lambda: "is a witness" in witness.vxs("status", check=False).stdout, "the role is known")
+            self.assertNotIn("daemon-down", witness.vxs("--json", "status", check=False).stdout)
+            self.assertIn("daemon-down", host.vxs("--json", "status", check=False).stdout)
+
     def test_reinstallation(self):
         with pool_with_holders(1) as (pool, holder):
             a = pool.add("host-a", runs_etcd=False)

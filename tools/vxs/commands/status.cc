@@ -213,6 +213,8 @@ class SummaryWriter {
       write_confinement(*health_.daemon);
     } else if (health_.is_ha_store()) {
       row("history", history ? describe_history(*history) : "none on this host");
+    } else if (health_.is_witness()) {
+      row("daemon", "none: this machine is a witness");
     } else if (health_.is_state_dir_hung) {
       row("history", history.error().text());
     } else {
@@ -461,7 +463,8 @@ int run(Context& context, const StatusOptions& options) {
   }
   context.out.flush();
   for (const Error& denied : health->permission_errors) print_error(denied);
-  if (!daemon && !history && !health->is_ha_store()) return kExitUnavailable;
+  if (!daemon && !history && !health->is_ha_store() && !health->is_witness())
+    return kExitUnavailable;
   if (std::ranges::any_of(problems, &Problem::is_critical)) return kExitFailure;
   return health->permission_errors.empty() ? kExitOk : kExitUnavailable;
 }

@@ -72,6 +72,8 @@ struct HealthSnapshot {
 
   /// Whether this is the snapshot of an HA store. Its daemon is queried only on the leader.
   [[nodiscard]] bool is_ha_store() const { return replicator && replicator->is_ha_member(); }
+  /// Whether this machine is a pool's witness, on which the absence of a daemon is normal.
+  [[nodiscard]] bool is_witness() const { return pool && pool->is_witness; }
 };
 /// Sets `history_damage`, `history_gap` and `history_reach` from the history at `health.location`.
 void inspect_history_files(HealthSnapshot& health);

@@ -34,7 +34,7 @@ class ProblemFinder {
   std::vector<Problem> find() {
     if (health_.is_ha_store()) {
       check_ha_member(*health_.replicator);
-    } else if (!health_.daemon) {
+    } else if (!health_.daemon && !health_.is_witness()) {
       check_daemon_down(health_.daemon.error());
     }
     check_configuration();
