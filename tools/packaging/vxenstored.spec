@@ -61,7 +61,7 @@ vxenstored-disable to switch back.
 Summary: etcd replication and high availability for vxenstored
 License: Apache-2.0
 Requires: %{name}%{?_isa} = %{version}-%{release}
-Requires: /usr/bin/git
+Requires: git-core >= 2.18
 Requires: /usr/bin/openssl
 Requires: python3 >= 3.11
 Recommends: etcd
