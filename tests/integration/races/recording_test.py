@@ -160,6 +160,17 @@ class RecordingTest(HistoryTest):
                 path.write_text(actual, "utf-8")
             self.assertEqual(path.read_text("utf-8"), actual, "if the new output is correct, set VXS_UPDATE=1")
 
+    def test_readme_leads_to_a_diagnosis_a_race_and_a_report(self):
+        (self.directory / "build/samples").mkdir(parents=True)
+        (self.directory / "build/tools").symlink_to(BUILD / "tools")
+        subprocess.run([ROOT / "tools/dev/import-sample", self.directory / "build/samples/host.git"], check=True)
+        [script] = re.findall(r"```sh\n(export PATH.*?)```", (ROOT / "README.md").read_text("utf-8"), re.DOTALL)
+        script = re.sub(r"(?m)^vxs web .*", "", script)  # tutorial_test covers the server
+        result = subprocess.run(["bash", "-c", script], cwd=self.directory, env=ENVIRONMENT, capture_output=True,
+                                encoding="utf-8", check=False)
+        self.assertRegex(result.stdout, r"(?s)vm02 \(dom2\) failed to start.*xl lost to balloond.*overwrote #364"
+                                        r".*vm-1 \(dom2\) failed to start.*xenbr7", result.stderr)
+
 
 if __name__ == "__main__":
     unittest.main()
