@@ -103,8 +103,10 @@ class Runner:
 
 def add_common_options(parser, timeout):
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "vxenstored-host"
+    parser.add_argument("--debian", choices=RELEASES, action="append",
+                        help="use this Debian release (default: all)")
     parser.add_argument("--package", type=Path, metavar="FILE",
-                        help="use this package for this machine's release (default: build one)")
+                        help="use this package, built for the one --debian release (default: build one)")
     parser.add_argument("--resume", action="store_true",
                         help="start from the snapshots of the previous run where possible")
     parser.add_argument("--timeout", type=int, default=timeout, metavar="SECONDS",
@@ -119,6 +121,8 @@ def run_tool(description, *command):
 
 
 def prepare_tools(arguments):
+    if arguments.package and len(arguments.debian or RELEASES) != 1:
+        raise SetupError("--package requires one --debian option, with the package's release")
     if os.geteuid() != 0:
         raise SetupError("must be run as root")
     run_tool("install QEMU and the other tools", "bash", "-c",
@@ -127,14 +131,18 @@ def prepare_tools(arguments):
     arguments.cache.mkdir(parents=True, exist_ok=True)
 
 
+def is_native(release):
+    return RELEASES[release] == platform.freedesktop_os_release().get("VERSION_CODENAME")
+
+
 def prepare_package(arguments, release):
     """Returns the path of the package for a release, which it builds unless --package names it."""
+    if arguments.package:
+        return arguments.package
     codename, output, chroot = RELEASES[release], ROOT / "build-package", []
-    if codename != platform.freedesktop_os_release().get("VERSION_CODENAME"):
+    if not is_native(release):
         # A package needs the shared libraries of the release on which it was built.
         output, chroot = output / codename, ["tests/system/packages/on_debian", codename]
-    elif arguments.package:
-        return arguments.package
     run_tool("build the package", *chroot, "tools/package", "deb", "--output", output)
     return next(output.glob("vxenstored_*.deb"))
 
