@@ -3,10 +3,12 @@
 import contextlib
 import os
 import pty
+import shutil
 import subprocess
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 SYSTEMD = Path(__file__).resolve().parents[4] / "systemd"
 os.environ["PATH"] = f"{os.environ['VXS_BUILD_DIR']}/tools:{os.environ['PATH']}"
@@ -155,6 +157,11 @@ class OtherOwner(SameOwner):
         uid, key, path = (self.dir / "seen").read_text().split()
         self.assertEqual((int(uid), key), (self.OWNER, "private"))
         self.assertFalse(os.path.exists(path))
+
+    def test_ssh_gets_key_from_git_that_lacks_ssh_command(self):
+        self.script("git", f'unset GIT_SSH_COMMAND; exec {shutil.which("git")} "$@"')
+        with mock.patch.dict(os.environ, PATH=f"{self.dir}:{os.environ['PATH']}"):
+            self.test_ssh_gets_temporary_copy_of_key()
 
 
 if __name__ == "__main__":
