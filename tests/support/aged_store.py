@@ -1,6 +1,6 @@
 """Provides the state directory of a host that has run for half a year. See tests/README.md.
 
-usage: aged_store.py STATE_DIR
+usage: aged_store.py STATE_DIR [OLD_BUILD_DIR]
 """
 
 import fcntl
@@ -43,6 +43,13 @@ def age(host):
     assert len((host.history / "shallow").read_text().split()) >= 2
 
 
+def create_aged_store(state_dir, build=BUILD):
+    with SimulatedHost(build) as host:
+        age(host)
+        host.shut_down()
+        shutil.copytree(host.state, state_dir, dirs_exist_ok=True)
+
+
 def copy_aged_store(state_dir):
     """Fills `state_dir`. The first call after a change of the daemon creates the store."""
     cache = BUILD / "tests/aged-store"
@@ -55,13 +62,13 @@ def copy_aged_store(state_dir):
         if not stamp.exists() or stamp.stat().st_mtime < valid_from:
             stamp.unlink(missing_ok=True)
             shutil.rmtree(cache / "state", ignore_errors=True)
-            with SimulatedHost() as host:
-                age(host)
-                host.shut_down()
-                shutil.copytree(host.state, cache / "state")
+            create_aged_store(cache / "state")
             stamp.touch()
         shutil.copytree(cache / "state", state_dir, dirs_exist_ok=True)
 
 
 if __name__ == "__main__":
-    copy_aged_store(sys.argv[1])
+    if len(sys.argv) > 2:
+        create_aged_store(*sys.argv[1:])
+    else:
+        copy_aged_store(sys.argv[1])
