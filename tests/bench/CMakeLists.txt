@@ -40,6 +40,11 @@ endforeach()
 # The smoke test. It checks no times, because they vary too much on a shared machine.
 vxs_add_test(bench_quick COMMAND benchmark --quick --output ${CMAKE_CURRENT_BINARY_DIR}/quick)
 
+vxs_add_test(bench_measures_baseline
+  COMMAND benchmark --quick --baseline ${PROJECT_BINARY_DIR}
+    --output ${CMAKE_CURRENT_BINARY_DIR}/baseline empty-read-1
+  PROPERTIES PASS_REGULAR_EXPRESSION "empty-read-1.*[0-9] to [0-9]")
+
 # Verifies that a target can be missed.
 vxs_add_test(bench_targets_reject_c_xenstored
   COMMAND benchmark --quick --test-c-xenstored --output ${CMAKE_CURRENT_BINARY_DIR}/rejected

@@ -56,6 +56,31 @@ TEST(Bench, RowHasNoValueIfSampleIsMissing) {
   EXPECT_FALSE(evaluate(ratio_row({"c", "ocaml"}, 1), {{"ours", {1}}, {"c", {1}}}).value);
 }
 
+TEST(Bench, RegressionMustExceedNoise) {
+  const auto is_regression = [](std::vector<double> ours, const char* unit = "ms") {
+    const Samples samples{{"a/ours/b", std::move(ours)}, {"a/baseline/b", {100, 200, 100}}};
+    return evaluate({"row", "title", unit, "a/ours/b"}, samples).is_regression();
+  };
+  EXPECT_TRUE(is_regression({106, 224, 115}));
+  EXPECT_FALSE(is_regression({106, 216, 150}));
+  EXPECT_FALSE(is_regression({150, 200, 150}));
+  EXPECT_FALSE(is_regression({200, 400, 200}, ""));
+  EXPECT_FALSE(evaluate({"row", "title", "ms", "a/ours/b"}, {{"a/ours/b", {1}}}).is_regression());
+}
+
+TEST(Bench, DetachingLeavesOnlyRingOfVm) {
+  Host host;
+  const auto connections = [&] {
+    host.server().settle();
+    return std::stoi(host.server().status("connections"));
+  };
+  const int initial = connections();
+  const std::uint32_t domid = host.start_vm();
+  EXPECT_EQ(connections(), initial + 3);
+  host.detach(domid);
+  EXPECT_EQ(connections(), initial + 1);
+}
+
 TEST(Bench, RowNamesAreUnique) {
   std::set<std::string> names;
   for (const Row& row : all_rows()) EXPECT_TRUE(names.insert(row.name).second) << row.name;

@@ -1,7 +1,8 @@
 // Compares vxenstored with C xenstored and oxenstored, and checks the project's
 // performance targets. See README.md.
 //
-// Exit status: 0 if all targets are met, 1 if a target is missed, 2 on error.
+// Exit status: 0 if all targets are met, 1 if a target is missed or a row is worse than the
+// baseline, 2 on error.
 
 #include <fmt/format.h>
 
@@ -87,7 +88,9 @@ int run(const std::vector<Row>& rows, Settings settings, const std::filesystem::
   fmt::print("{}", table);
   for (const std::string& error : errors) fmt::print(stderr, "benchmark: {}\n", error);
   if (!errors.empty()) return 2;
-  return std::ranges::any_of(outcomes, &Outcome::is_missed) ? 1 : 0;
+  const bool has_regression =
+      !settings.quick && std::ranges::any_of(outcomes, &Outcome::is_regression);
+  return has_regression || std::ranges::any_of(outcomes, &Outcome::is_missed) ? 1 : 0;
 }
 
 }  // namespace
@@ -110,6 +113,9 @@ int main(int argc, char** argv) {
   app.add_option("--build", settings.subject.build,
                  "Measure the vxenstored in this build directory")
       ->check(CLI::ExistingDirectory);
+  app.add_option("--baseline", settings.baseline,
+                 "Also measure this build directory, and report the rows that are worse than it")
+      ->check(CLI::ExistingDirectory);
   app.add_flag("--test-c-xenstored", test_c,
                "Measure C xenstored instead of vxenstored, to show that a target can be missed");
   try {
@@ -120,6 +126,8 @@ int main(int argc, char** argv) {
     }
     if (test_c) settings.subject.kind = ServerKind::kStockC;
     settings.subject.build = std::filesystem::absolute(settings.subject.build);
+    if (!settings.baseline.empty())
+      settings.baseline = std::filesystem::absolute(settings.baseline);
     const std::vector<Row> rows = select_rows(names);
     if (list) {
       for (const Row& row : rows) fmt::print("{:<28} {}\n", row.name, row.title);

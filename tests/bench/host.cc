@@ -170,6 +170,11 @@ std::uint32_t Host::start_vm(ReplayStatistics* statistics) {
   return vm.domid;
 }
 
+void Host::detach(std::uint32_t domid) {
+  const std::lock_guard lock(domains_mutex_);
+  vms_.erase(domid);
+}
+
 void Host::stop_vm(std::uint32_t domid) {
   Replay(*this, vms_.at(domid)).run(recording().stop);
   vms_.erase(domid);

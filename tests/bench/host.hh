@@ -19,7 +19,8 @@ struct ReplayStatistics {
 };
 
 // Domids are allocated in ascending order from 1 and wrap around, as in Xen. The VM in domain 7 is
-// named vm7. All methods throw BenchError on failure. Only calls of start_vm() may be concurrent.
+// named vm7. All methods throw BenchError on failure. Only calls of start_vm() and detach() may be
+// concurrent.
 class Host {
  public:
   // Starts the daemon, and replays the boot of dom0.
@@ -33,6 +34,9 @@ class Host {
 
   // Replays `xl create` and the boot of the guest, and returns the domid. Adds to `statistics`.
   std::uint32_t start_vm(ReplayStatistics* statistics = nullptr);
+  // Closes the two idle sockets of a VM from start_vm(), as if xl had exited. The VM can then no
+  // longer be stopped.
+  void detach(std::uint32_t domid);
   // Replays `xl shutdown` and the clean-up, for a VM from start_vm().
   void stop_vm(std::uint32_t domid);
   // Replays abridged starts until there are `count` guests. These VMs have no xl process.

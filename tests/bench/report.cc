@@ -67,16 +67,26 @@ std::string describe_reference(const Outcome& outcome) {
   return description;
 }
 
-// Draws one quantity against the number of domains, on logarithmic axes.
+std::string describe_baseline(const Outcome& outcome) {
+  if (outcome.baseline_ratios.empty()) return "";
+  const auto [lowest, highest] = std::ranges::minmax(outcome.baseline_ratios);
+  return fmt::format("{} ({} to {}){}", rounded(median_of(outcome.baseline_ratios)),
+                     rounded(lowest), rounded(highest),
+                     outcome.is_regression() ? " **worse**" : "");
+}
+
+// Draws one quantity against the number of domains, on logarithmic axes. Each server has a solid
+// line with xl's idle sockets, and a dashed line without them.
 std::string domains_panel(const Samples& samples, double left, const std::string& title,
                           const std::string& quantity, double factor) {
   constexpr double kTop = 40, kBottom = 250, kWidth = 300;
-  std::array<std::vector<std::pair<unsigned, double>>, kSeries.size()> points;
+  std::array<std::vector<std::pair<unsigned, double>>, 2 * kSeries.size()> points;
   double lowest = INFINITY, highest = -INFINITY;  // Exponents of the ends of the y axis.
-  for (std::size_t i = 0; i < kSeries.size(); ++i) {
+  for (std::size_t i = 0; i < points.size(); ++i) {
     for (const unsigned domains : kRecordedDomains) {
       const auto value =
-          median(samples, fmt::format("recorded-{}/{}/{}", domains, kSeries[i].server, quantity));
+          median(samples, fmt::format("{}-{}/{}/{}", i % 2 == 0 ? "recorded" : "detached-vm",
+                                      domains, kSeries[i / 2].server, quantity));
       if (!value) continue;
       points[i].emplace_back(domains, *value * factor);
       lowest = std::min(lowest, std::floor(std::log10(*value * factor)));
@@ -98,15 +108,15 @@ std::string domains_panel(const Samples& samples, double left, const std::string
     body += text(x(domains), kBottom + 18, std::to_string(domains), "middle");
   }
   body += text(left + kWidth / 2, kBottom + 36, "Running domains", "middle");
-  for (std::size_t i = 0; i < kSeries.size(); ++i) {
+  for (std::size_t i = 0; i < points.size(); ++i) {
     std::string path;
     for (const auto& [domains, value] : points[i]) {
       path += fmt::format("{:.1f},{:.1f} ", x(domains), y(value));
       body += fmt::format("<circle cx='{:.1f}' cy='{:.1f}' r='3.5' fill='{}'/>\n", x(domains),
-                          y(value), kSeries[i].colour);
+                          y(value), kSeries[i / 2].colour);
     }
-    body += fmt::format("<polyline points='{}' fill='none' stroke='{}' stroke-width='2'/>\n", path,
-                        kSeries[i].colour);
+    body += fmt::format("<polyline points='{}' fill='none' stroke='{}' stroke-width='2'{}/>\n",
+                        path, kSeries[i / 2].colour, i % 2 == 0 ? "" : " stroke-dasharray='5 4'");
   }
   return body;
 }
@@ -116,15 +126,17 @@ std::string domains_panel(const Samples& samples, double left, const std::string
 std::string markdown_table(std::span<const Outcome> outcomes, const std::string& peer_version) {
   std::string table = "Version of C xenstored and oxenstored: " + peer_version + "\n\n";
   table +=
-      "| Row | Description | Measured | Reference | Ratio | Target | Result |\n"
-      "|---|---|--:|--:|--:|--:|---|\n";
+      "| Row | Description | Measured | Reference | Ratio | Target | Result | Against the baseline "
+      "|\n"
+      "|---|---|--:|--:|--:|--:|---|---|\n";
   for (const Outcome& outcome : outcomes) {
     const Row& row = outcome.row;
-    table += fmt::format("| `{}` | {} | {} | {} | {} | {} | {} |\n", row.name, row.title,
+    table += fmt::format("| `{}` | {} | {} | {} | {} | {} | {} | {} |\n", row.name, row.title,
                          with_unit(outcome.measured, row.unit), describe_reference(outcome),
                          outcome.reference ? rounded(*outcome.value) : "",
                          row.target ? fmt::format("{:g}", *row.target) : "",
-                         outcome.is_missed() ? "**missed**" : verdict(outcome));
+                         outcome.is_missed() ? "**missed**" : verdict(outcome),
+                         describe_baseline(outcome));
   }
   return table;
 }
@@ -144,6 +156,8 @@ std::string json_report(std::span<const Outcome> outcomes, const Samples& sample
                               {"reference", number(outcome.reference)},
                               {"value", number(outcome.value)},
                               {"target", number(outcome.row.target)},
+                              {"baseline_ratios", outcome.baseline_ratios},
+                              {"is_regression", outcome.is_regression()},
                               {"result", verdict(outcome)}});
   }
   return report.dump(1) + "\n";
@@ -181,12 +195,13 @@ std::string domains_plot(const Samples& samples) {
   std::string body = domains_panel(samples, 56, "CPU time of a VM start (ms)", "start-us", 1e-3) +
                      domains_panel(samples, 436, "Unpageable memory (MiB)", "memory", 1);
   if (body.empty()) return "";
-  double x = 220;
+  double x = 90;
   for (const Series& series : kSeries) {
     body += text(x, 312, fmt::format("● {}", series.title), "start",
                  fmt::format("fill='{}'", series.colour));
     x += 120;
   }
+  body += text(x, 312, "Dashed: without xl's idle sockets");
   return svg(760, 326, body);
 }
 

@@ -8,9 +8,22 @@ namespace {
 
 using Target = std::optional<double>;
 
-double median_of(std::vector<double> values) {
-  std::ranges::sort(values);
-  return (values[(values.size() - 1) / 2] + values[values.size() / 2]) / 2;
+std::vector<double> ratios_by_run(const std::vector<double>& measured,
+                                  const std::vector<double>& reference) {
+  std::vector<double> ratios;
+  for (std::size_t run = 0; run < std::min(measured.size(), reference.size()); ++run) {
+    ratios.push_back(measured[run] / reference[run]);
+  }
+  return ratios;
+}
+
+std::vector<double> ratios_to_baseline(const Row& row, const Samples& samples) {
+  constexpr std::string_view kOurs = "/ours/";
+  const std::size_t position = row.key.find(kOurs);
+  if (row.unit.empty() || position == std::string::npos) return {};
+  const std::string key = std::string(row.key).replace(position, kOurs.size(), "/baseline/");
+  if (!samples.contains(row.key) || !samples.contains(key)) return {};
+  return ratios_by_run(samples.at(row.key), samples.at(key));
 }
 
 // Compares a quantity with that of the better stock daemon.
@@ -22,7 +35,7 @@ Row against_peer(const std::string& name, const std::string& title, const std::s
 }
 
 void add_request_rows(std::vector<Row>& rows, const std::string& prefix, const std::string& host,
-                      Target connect_target) {
+                      Target connect_write_target) {
   const std::vector<std::pair<std::string, std::string>> titles{
       {"read-1", "READ, 1 client"},
       {"read-16", "READ, 16 clients"},
@@ -42,8 +55,8 @@ void add_request_rows(std::vector<Row>& rows, const std::string& prefix, const s
   for (const auto& [workload, title] : titles) {
     const std::string name = prefix + workload;
     rows.push_back(against_peer(name, title + ", " + host, name, "cpu-us"));
-    if (workload.starts_with("connect-")) {
-      rows.back().target = connect_target;
+    if (workload == "connect-write") {
+      rows.back().target = connect_write_target;
     } else if (workload.find("write") != std::string::npos) {
       rows.push_back(
           {name + "-commits", "The same: commits per WRITE", "", name + "/ours/commits"});
@@ -57,14 +70,14 @@ void add_request_rows(std::vector<Row>& rows, const std::string& prefix, const s
 std::vector<Row> all_rows() {
   std::vector<Row> rows{
     against_peer("vm-start-0", "VM start, empty host", "recorded-0", "start-us", 0.95),
-    against_peer("vm-start-10", "VM start, 10 domains", "recorded-10", "start-us", 0.85),
-    against_peer("vm-start-100", "VM start, 100 domains", "recorded-100", "start-us", 0.5),
+    against_peer("vm-start-10", "VM start, 10 domains", "recorded-10", "start-us", 0.75),
+    against_peer("vm-start-100", "VM start, 100 domains", "recorded-100", "start-us", 0.15),
     against_peer("vm-stop-0", "VM stop, empty host", "recorded-0", "stop-us"),
-    against_peer("vm-stop-10", "VM stop, 10 domains", "recorded-10", "stop-us", 1.05),
-    against_peer("vm-stop-100", "VM stop, 100 domains", "recorded-100", "stop-us", 0.55),
+    against_peer("vm-stop-10", "VM stop, 10 domains", "recorded-10", "stop-us", 0.9),
+    against_peer("vm-stop-100", "VM stop, 100 domains", "recorded-100", "stop-us", 0.25),
     against_peer("memory-0", "Unpageable memory, empty host", "recorded-0", "memory"),
     against_peer("memory-10", "Unpageable memory, 10 domains", "recorded-10", "memory"),
-    against_peer("memory-100", "Unpageable memory, 100 domains", "recorded-100", "memory", 1.0),
+    against_peer("memory-100", "Unpageable memory, 100 domains", "recorded-100", "memory", 0.85),
 
     against_peer("storm-wall", "Boot storm: wall time", "storm", "wall-ms", 0.5),
     against_peer("storm-cpu", "Boot storm: CPU time per VM", "storm", "cpu-us"),
@@ -72,6 +85,19 @@ std::vector<Row> all_rows() {
     {"storm-retries-ours", "Boot storm: retries", "", "storm/ours/retries"},
     {"storm-retries-c", "The same with C xenstored", "", "storm/c/retries"},
     {"storm-retries-ocaml", "The same with oxenstored", "", "storm/ocaml/retries"},
+
+    against_peer("detached-start-10", "VM start, 10 domains, no idle sockets",
+                 "detached-vm-10", "start-us"),
+    against_peer("detached-start-100", "VM start, 100 domains, no idle sockets",
+                 "detached-vm-100", "start-us", 0.4),
+    against_peer("detached-stop-10", "VM stop, 10 domains, no idle sockets",
+                 "detached-vm-10", "stop-us"),
+    against_peer("detached-stop-100", "VM stop, 100 domains, no idle sockets",
+                 "detached-vm-100", "stop-us"),
+    against_peer("detached-memory-100", "Unpageable memory, 100 domains, no idle sockets",
+                 "detached-vm-100", "memory"),
+    against_peer("detached-storm-wall", "Boot storm, no idle sockets: wall time",
+                 "detached-storm", "wall-ms"),
 
     {"agents-c", "500 idle guest agents: CPU time per guest and minute, against C xenstored", "µs",
      "agents/ours/cpu-us", {"agents/c/cpu-us"}, 0.15},
@@ -99,6 +125,16 @@ std::vector<Row> all_rows() {
 }
 // clang-format on
 
+bool Outcome::is_regression() const {
+  return !baseline_ratios.empty() && median_of(baseline_ratios) > 1.10 &&
+         std::ranges::min(baseline_ratios) > 1.05;
+}
+
+double median_of(std::vector<double> values) {
+  std::ranges::sort(values);
+  return (values[(values.size() - 1) / 2] + values[values.size() / 2]) / 2;
+}
+
 double percentile(std::vector<double> values, unsigned percent) {
   std::ranges::sort(values);
   return values.at((values.size() * percent + 99) / 100 - 1);
@@ -110,7 +146,9 @@ std::optional<double> median(const Samples& samples, const std::string& key) {
 }
 
 Outcome evaluate(const Row& row, const Samples& samples) {
-  Outcome outcome{.row = row, .measured = median(samples, row.key)};
+  Outcome outcome{.row = row,
+                  .measured = median(samples, row.key),
+                  .baseline_ratios = ratios_to_baseline(row, samples)};
   if (row.references.empty()) outcome.value = outcome.measured;
   if (row.references.empty() || !outcome.measured) return outcome;
   // A missing reference compares lowest, so that the row is not computed from the others.
@@ -119,12 +157,7 @@ Outcome evaluate(const Row& row, const Samples& samples) {
   outcome.reference = median(samples, best);
   if (!outcome.reference) return outcome;
   outcome.reference_key = best;
-  const std::vector<double>&measured = samples.at(row.key), &reference = samples.at(best);
-  std::vector<double> ratios;
-  for (std::size_t run = 0; run < std::min(measured.size(), reference.size()); ++run) {
-    ratios.push_back(measured[run] / reference[run]);
-  }
-  outcome.value = median_of(ratios);
+  outcome.value = median_of(ratios_by_run(samples.at(row.key), samples.at(best)));
   return outcome;
 }
 

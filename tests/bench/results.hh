@@ -10,10 +10,10 @@
 namespace vxs::bench {
 
 // One value for each run, by the key "SCENARIO/SERVER/QUANTITY". SERVER is ours (the daemon under
-// test), c, ocaml or small (the daemon under test, with fewer domains).
+// test), baseline, c, ocaml or small (the daemon under test, with fewer domains).
 using Samples = std::map<std::string, std::vector<double>>;
 
-// The numbers of running domains in the scenarios "recorded-N".
+// The numbers of running domains in the scenarios "recorded-N" and "detached-vm-N".
 inline constexpr std::array<unsigned, 3> kRecordedDomains{0, 10, 100};
 
 struct Row {
@@ -37,12 +37,20 @@ struct Outcome {
   std::optional<double> reference{};
   std::optional<double> value{};  // The median of the ratios within each run, or `measured`.
   std::string reference_key{};
+  // The ratio of `key` to the baseline's sample in each run. Empty without a baseline, and for
+  // counts, which are not costs.
+  std::vector<double> baseline_ratios{};
 
+  // Returns true if the row is worse than the baseline beyond noise: by over 10% in the median, and
+  // by over 5% in every run.
+  [[nodiscard]] bool is_regression() const;
   [[nodiscard]] bool is_missed() const { return value && row.target && *value > *row.target; }
 };
 
 [[nodiscard]] Outcome evaluate(const Row& row, const Samples& samples);
 [[nodiscard]] std::optional<double> median(const Samples& samples, const std::string& key);
+// `values` must not be empty.
+[[nodiscard]] double median_of(std::vector<double> values);
 // Uses the nearest rank. `values` must not be empty, and `percent` is from 1 to 100.
 [[nodiscard]] double percentile(std::vector<double> values, unsigned percent);
 

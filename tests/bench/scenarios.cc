@@ -137,14 +137,22 @@ double vxs_cpu_ms(const Server& server, const std::string& command, const std::s
   return children_ms() - before;
 }
 
+// Whether the running VMs keep xl's two idle sockets, which the stock daemons poll.
+enum class Sockets { kKept, kClosed };
+
+void add_vm(Host& host, Sockets sockets, ReplayStatistics* statistics = nullptr) {
+  const std::uint32_t domid = host.start_vm(statistics);
+  if (sockets == Sockets::kClosed) host.detach(domid);
+}
+
 // Starts `count` VMs, 16 at a time.
-ReplayStatistics start_concurrently(Host& host, unsigned count) {
+ReplayStatistics start_concurrently(Host& host, unsigned count, Sockets sockets) {
   std::atomic<unsigned> started = 0;
   std::vector<std::future<ReplayStatistics>> workers(16);
   for (auto& worker : workers) {
     worker = std::async(std::launch::async, [&] {
       ReplayStatistics statistics;
-      while (started++ < count) host.start_vm(&statistics);
+      while (started++ < count) add_vm(host, sockets, &statistics);
       return statistics;
     });
   }
@@ -213,12 +221,12 @@ class Scenarios {
     }
   }
 
-  void recorded() {
+  void recorded(const std::string& prefix, Sockets sockets) {
     Contenders contenders = all_servers();
     for (const unsigned count : kRecordedDomains) {
-      const std::string scenario = fmt::format("recorded-{}", count);
+      const std::string scenario = prefix + std::to_string(count);
       set_up(contenders, [&](Host& host) {
-        while (host.guests().size() < scaled(count)) host.start_vm();
+        while (host.guests().size() < scaled(count)) add_vm(host, sockets);
         if (!settings_.quick) host.stop_vm(host.start_vm());  // A warm-up.
       });
       for (Contender& contender : contenders) {
@@ -228,15 +236,15 @@ class Scenarios {
     }
   }
 
-  void storm() {
+  void storm(const std::string& scenario, Sockets sockets) {
     for (Contender& contender : all_servers()) {
       contender.lap();
       const auto start = Clock::now();
-      const ReplayStatistics statistics = start_concurrently(contender.host, scaled(100));
-      record("storm", contender, "wall-ms", ms_since(start));
-      record("storm", contender, "cpu-us", contender.lap().all_us / scaled(100));
-      record("storm", contender, "retries", statistics.retries);
-      record("storm", contender, "p99-ms", percentile(statistics.latencies_us, 99) / 1e3);
+      const ReplayStatistics statistics = start_concurrently(contender.host, scaled(100), sockets);
+      record(scenario, contender, "wall-ms", ms_since(start));
+      record(scenario, contender, "cpu-us", contender.lap().all_us / scaled(100));
+      record(scenario, contender, "retries", statistics.retries);
+      record(scenario, contender, "p99-ms", percentile(statistics.latencies_us, 99) / 1e3);
     }
   }
 
@@ -269,46 +277,66 @@ class Scenarios {
 
   // All runs, which share their hosts. The stock daemons would take too long to populate.
   void scale() {
-    Contender small("small", settings_.subject), large("ours", settings_.subject);
-    populate_without_lag(small.host, scaled(100));
-    populate_without_lag(large.host, scaled(4000));
+    Contenders contenders = our_servers();
+    for (Contender& large : contenders) {
+      populate_without_lag(large.host, scaled(4000));
+      rest();
+      record("scale", large, "memory-per-domain",
+             large.host.server().unpageable_bytes() / kKib / scaled(4000));
+    }
+    populate_without_lag(contenders.emplace_front("small", settings_.subject).host, scaled(100));
     rest();
-    record("scale", large, "memory-per-domain",
-           large.host.server().unpageable_bytes() / kKib / scaled(4000));
     for (unsigned run = 0; run < settings_.runs; ++run) {
-      for (Contender* contender : {&small, &large}) {
-        const Server& server = contender->host.server();
-        const std::string domid = std::to_string(contender->host.guests().size() / 2);
-        record("scale", *contender, "blame", vxs_cpu_ms(server, "blame", "/local/domain/" + domid));
-        record("scale", *contender, "why", vxs_cpu_ms(server, "why", "vm" + domid));
+      for (Contender& contender : contenders) {
+        const Server& server = contender.host.server();
+        const std::string domid = std::to_string(contender.host.guests().size() / 2);
+        record("scale", contender, "blame", vxs_cpu_ms(server, "blame", "/local/domain/" + domid));
+        record("scale", contender, "why", vxs_cpu_ms(server, "why", "vm" + domid));
       }
     }
   }
 
   void restart() {
-    Contender ours("ours", settings_.subject);
-    Host& host = ours.host;
+    for (Contender& contender : our_servers()) measure_pauses(contender);
+  }
+
+ private:
+  void measure_pauses(Contender& contender) {
+    Host& host = contender.host;
     host.populate(scaled(1000));
     host.server().settle();
     rest();
-    record("restart", ours, "pause", crash_pause_ms(host));
+    record("restart", contender, "pause", crash_pause_ms(host));
     host.server().settle();
     const Frame last = write_memory_targets(host, 10 * scaled(1000));
     host.server().wait_until_idle();
-    record("restart", ours, "tail-pause", crash_pause_ms(host));
+    record("restart", contender, "tail-pause", crash_pause_ms(host));
     if (!last.payload.ends_with('\0' + host.toolstack().call(read_request(last.payload.c_str())))) {
       throw BenchError("the last write before the crash was lost");
     }
     host.server().settle();
-    record("restart", ours, "update-pause", live_update_pause_ms(host));
+    record("restart", contender, "update-pause", live_update_pause_ms(host));
   }
 
- private:
-  [[nodiscard]] Contenders all_servers() const {
+  // Returns the daemon under test and the baseline. Their order alternates, so that neither always
+  // follows the same server.
+  [[nodiscard]] Contenders our_servers() {
+    Contenders contenders;
+    contenders.emplace_back("ours", settings_.subject);
+    if (settings_.baseline.empty()) return contenders;
+    contenders.emplace_back(
+        "baseline",
+        ServerOptions{.build = settings_.baseline, .state_parent = settings_.subject.state_parent});
+    is_baseline_first_ = !is_baseline_first_;
+    if (is_baseline_first_) contenders.reverse();
+    return contenders;
+  }
+
+  [[nodiscard]] Contenders all_servers() {
     Contenders contenders;
     contenders.emplace_back("c", ServerOptions{ServerKind::kStockC});
     contenders.emplace_back("ocaml", ServerOptions{ServerKind::kStockOcaml});
-    contenders.emplace_back("ours", settings_.subject);
+    contenders.splice(contenders.end(), our_servers());
     return contenders;
   }
 
@@ -397,6 +425,7 @@ class Scenarios {
 
   const Settings& settings_;
   Samples& samples_;
+  bool is_baseline_first_ = false;
 };
 
 }  // namespace
@@ -410,13 +439,16 @@ std::vector<std::string> run_scenarios(const std::set<std::string>& names, const
   };
   Scenarios scenarios(settings, samples);
   const unsigned runs = settings.runs;
-  std::vector<Group> steps{{"recorded", runs, [&] { scenarios.recorded(); }},
-                           {"storm", runs, [&] { scenarios.storm(); }},
-                           {"agents", 1, [&] { scenarios.agents(); }},
-                           {"empty", runs, [&] { scenarios.requests("empty-", 0, names); }},
-                           {"guests", runs, [&] { scenarios.requests("guests-", 100, names); }},
-                           {"scale", 1, [&] { scenarios.scale(); }},
-                           {"restart", runs, [&] { scenarios.restart(); }}};
+  std::vector<Group> steps{
+      {"recorded", runs, [&] { scenarios.recorded("recorded-", Sockets::kKept); }},
+      {"detached-vm", runs, [&] { scenarios.recorded("detached-vm-", Sockets::kClosed); }},
+      {"storm", runs, [&] { scenarios.storm("storm", Sockets::kKept); }},
+      {"detached-storm", runs, [&] { scenarios.storm("detached-storm", Sockets::kClosed); }},
+      {"agents", 1, [&] { scenarios.agents(); }},
+      {"empty", runs, [&] { scenarios.requests("empty-", 0, names); }},
+      {"guests", runs, [&] { scenarios.requests("guests-", 100, names); }},
+      {"scale", 1, [&] { scenarios.scale(); }},
+      {"restart", runs, [&] { scenarios.restart(); }}};
   std::erase_if(steps, [&](const Group& step) {
     return std::ranges::none_of(names,
                                 [&](const auto& name) { return name.starts_with(step.prefix); });

@@ -12,7 +12,8 @@
 namespace vxs::bench {
 
 struct Settings {
-  ServerOptions subject;  // The daemon under test.
+  ServerOptions subject;           // The daemon under test.
+  std::filesystem::path baseline;  // Another build to measure in the same runs. May be empty.
   unsigned runs = 3;
   bool quick = false;  // Reduces counts and durations, which makes most samples meaningless.
   // Called before each step. May throw an exception other than BenchError to end the benchmark.
