@@ -45,6 +45,9 @@ vxs_add_test(bench_measures_baseline
     --output ${CMAKE_CURRENT_BINARY_DIR}/baseline empty-read-1
   PROPERTIES PASS_REGULAR_EXPRESSION "empty-read-1.*[0-9] to [0-9]")
 
+vxs_add_test(bench_publish
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/publish_test.py RUNS benchmark)
+
 # Verifies that a target can be missed.
 vxs_add_test(bench_targets_reject_c_xenstored
   COMMAND benchmark --quick --test-c-xenstored --output ${CMAKE_CURRENT_BINARY_DIR}/rejected
