@@ -52,6 +52,7 @@ std::string redirect_path(const char* path) {
   return std::string(view);
 }
 
+// Callers keep the result, because the benchmark would charge each lookup to the daemon.
 template <typename Function>
 Function* real_function(const char* name) {
   return reinterpret_cast<Function*>(dlsym(RTLD_NEXT, name));
@@ -93,21 +94,22 @@ int open_xen_file(std::string_view path) {
 }
 
 using OpenFunction = int(const char*, int, ...);
+using FopenFunction = FILE*(const char*, const char*);
 
 bool is_xen_path(std::string_view path) {
   return path.starts_with("/proc/xen/"sv) || path.starts_with("/dev/xen/"sv);
 }
 
-int intercept_open(const char* symbol, const char* path, int flags, mode_t mode) {
+int intercept_open(OpenFunction* real, const char* path, int flags, mode_t mode) {
   const int emulated_fd = is_xen_path(path) ? open_xen_file(path) : -2;
   if (emulated_fd != -2) return emulated_fd;
-  return real_function<OpenFunction>(symbol)(redirect_path(path).c_str(), flags, mode);
+  return real(redirect_path(path).c_str(), flags, mode);
 }
 
-FILE* intercept_fopen(const char* symbol, const char* path, const char* mode) {
+FILE* intercept_fopen(FopenFunction* real, const char* path, const char* mode) {
   const int emulated_fd = is_xen_path(path) ? open_xen_file(path) : -2;
   if (emulated_fd != -2) return emulated_fd < 0 ? nullptr : fdopen(emulated_fd, mode);
-  return real_function<FILE*(const char*, const char*)>(symbol)(redirect_path(path).c_str(), mode);
+  return real(redirect_path(path).c_str(), mode);
 }
 
 mode_t read_mode_argument(int flags, va_list arguments) {
@@ -124,7 +126,8 @@ int open(const char* path, int flags, ...) {
   va_start(arguments, flags);
   const mode_t mode = read_mode_argument(flags, arguments);
   va_end(arguments);
-  return intercept_open("open", path, flags, mode);
+  static const auto real = real_function<OpenFunction>("open");
+  return intercept_open(real, path, flags, mode);
 }
 
 int open64(const char* path, int flags, ...) {
@@ -132,44 +135,56 @@ int open64(const char* path, int flags, ...) {
   va_start(arguments, flags);
   const mode_t mode = read_mode_argument(flags, arguments);
   va_end(arguments);
-  return intercept_open("open64", path, flags, mode);
+  static const auto real = real_function<OpenFunction>("open64");
+  return intercept_open(real, path, flags, mode);
 }
 
-FILE* fopen(const char* path, const char* mode) { return intercept_fopen("fopen", path, mode); }
-FILE* fopen64(const char* path, const char* mode) { return intercept_fopen("fopen64", path, mode); }
+FILE* fopen(const char* path, const char* mode) {
+  static const auto real = real_function<FopenFunction>("fopen");
+  return intercept_fopen(real, path, mode);
+}
+FILE* fopen64(const char* path, const char* mode) {
+  static const auto real = real_function<FopenFunction>("fopen64");
+  return intercept_fopen(real, path, mode);
+}
 
 int mkdir(const char* path, mode_t mode) noexcept {
-  return real_function<int(const char*, mode_t)>("mkdir")(redirect_path(path).c_str(), mode);
+  static const auto real = real_function<int(const char*, mode_t)>("mkdir");
+  return real(redirect_path(path).c_str(), mode);
 }
 
 int chmod(const char* path, mode_t mode) noexcept {
-  return real_function<int(const char*, mode_t)>("chmod")(redirect_path(path).c_str(), mode);
+  static const auto real = real_function<int(const char*, mode_t)>("chmod");
+  return real(redirect_path(path).c_str(), mode);
 }
 
 int unlink(const char* path) noexcept {
-  return real_function<int(const char*)>("unlink")(redirect_path(path).c_str());
+  static const auto real = real_function<int(const char*)>("unlink");
+  return real(redirect_path(path).c_str());
 }
 
 int access(const char* path, int mode) noexcept {
-  return real_function<int(const char*, int)>("access")(redirect_path(path).c_str(), mode);
+  static const auto real = real_function<int(const char*, int)>("access");
+  return real(redirect_path(path).c_str(), mode);
 }
 
 int rename(const char* from, const char* to) noexcept {
-  return real_function<int(const char*, const char*)>("rename")(redirect_path(from).c_str(),
-                                                                redirect_path(to).c_str());
+  static const auto real = real_function<int(const char*, const char*)>("rename");
+  return real(redirect_path(from).c_str(), redirect_path(to).c_str());
 }
 
 int stat(const char* __restrict path, struct stat* __restrict info) noexcept {
-  return real_function<int(const char*, struct stat*)>("stat")(redirect_path(path).c_str(), info);
+  static const auto real = real_function<int(const char*, struct stat*)>("stat");
+  return real(redirect_path(path).c_str(), info);
 }
 
 int stat64(const char* __restrict path, struct stat64* __restrict info) noexcept {
-  return real_function<int(const char*, struct stat64*)>("stat64")(redirect_path(path).c_str(),
-                                                                   info);
+  static const auto real = real_function<int(const char*, struct stat64*)>("stat64");
+  return real(redirect_path(path).c_str(), info);
 }
 
 int bind(int fd, const struct sockaddr* address, socklen_t length) noexcept {
-  const auto real = real_function<int(int, const struct sockaddr*, socklen_t)>("bind");
+  static const auto real = real_function<int(int, const struct sockaddr*, socklen_t)>("bind");
   if (address->sa_family != AF_UNIX || length <= offsetof(sockaddr_un, sun_path) + 1) {
     return real(fd, address, length);
   }
