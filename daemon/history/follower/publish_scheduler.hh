@@ -32,6 +32,8 @@ class PublishScheduler {
   /// After a burst of this many records, an idle writer also returns free heap pages to the kernel,
   /// which is slow.
   static constexpr std::uint64_t kBurstRecords = 1000;
+  /// Fewer records are a burst too if their packs have this size, as those of a few VM starts do.
+  static constexpr std::uint64_t kBurstBytes = 256U << 10U;
   /// A backlog counts as lag only after this many records, or this many batches. A full pack ends a
   /// batch early.
   static constexpr std::uint64_t kRecordsBeforeLag = 512;
@@ -94,6 +96,8 @@ class PublishScheduler {
 
   /// Releases the writer's buffers once after each burst of activity.
   void release_memory_if_idle(store::HistoryWriter& writer) {
+    const std::uint64_t bytes = writer.stats().bytes;
+    if (bytes - std::exchange(published_bytes_, bytes) >= kBurstBytes) records_ = kBurstRecords;
     if (!active_at_ || Clock::now() < idle_at()) return;
     active_at_.reset();
     writer.release_memory();
@@ -123,6 +127,7 @@ class PublishScheduler {
   OptionalTime active_at_ = Clock::now();  ///< Empty once the memory has been released.
   /// Records added since the last pause. Opening the writer counts as a burst.
   std::uint64_t records_ = kBurstRecords;
+  std::uint64_t published_bytes_ = 0;  ///< At the last release_memory_if_idle().
 };
 
 }  // namespace vxs::daemon::history

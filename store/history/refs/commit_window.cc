@@ -20,7 +20,7 @@ void CommitWindow::push(const MainCommit& head) {
     return;
   }
   if (count_ == kCapacity) {
-    ++first_;
+    first_ = (first_ + 1) % slots_.size();
     --count_;
   }
   grow_if_full();
@@ -31,7 +31,7 @@ void CommitWindow::push(const MainCommit& head) {
 void CommitWindow::grow_if_full() {
   constexpr std::size_t kMinSlots = 64;
   if (count_ < slots_.size()) return;
-  std::vector<MainCommit> larger(std::max(kMinSlots, 2 * slots_.size()));
+  std::vector<MainCommit> larger(std::clamp(count_ + count_ / 4, kMinSlots, kCapacity));
   for (std::size_t i = 0; i < count_; ++i) larger[i] = at(i);
   slots_ = std::move(larger);
   first_ = 0;
@@ -59,7 +59,7 @@ Result<bool> CommitWindow::extend() {
       const Seq seq = newest_seq_trailer(commit->message);
       if (seq < oldest.seq) {
         grow_if_full();
-        --first_;
+        first_ = (first_ + slots_.size() - 1) % slots_.size();
         ++count_;
         at(0) = {seq, id, commit->tree, first_seq_trailer(commit->message, seq)};
         return true;

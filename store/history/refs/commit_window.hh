@@ -44,13 +44,13 @@ class CommitWindow {
   Result<bool> extend();
   /// Returns the commit at `index`, in ascending order of sequence number.
   [[nodiscard]] MainCommit& at(std::size_t index) noexcept {
-    return slots_[(first_ + index) & (slots_.size() - 1)];
+    return slots_[(first_ + index) % slots_.size()];
   }
   void grow_if_full();
 
   ObjectStore& objects_;
   ObjectId floor_;
-  // A ring buffer whose size is a power of two. It is a single allocation because many small
+  // A ring buffer that grows by a quarter. It is a single allocation because many small
   // blocks, interleaved with each commit's temporary allocations, fragmented the heap and retained
   // eight times their own size.
   std::vector<MainCommit> slots_;

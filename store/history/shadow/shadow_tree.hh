@@ -99,7 +99,7 @@ class ShadowTree {
   [[nodiscard]] Result<bool> split(std::string_view path);
 
   /// The memory for directories that have never been read from Git.
-  static constexpr std::size_t kNewDirectoryBytes = 768U << 10U;
+  static constexpr std::size_t kNewDirectoryBytes = 384U << 10U;
   /// Evicts the least recently used directories until memory() is at most `budget` bytes or only
   /// the root is left. Evicted directories are reloaded on demand. Most directories are written
   /// once and never change again, so new ones share only kNewDirectoryBytes; the rest of the budget

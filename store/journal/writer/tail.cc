@@ -9,7 +9,7 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::size_t kWindowBytes = std::size_t{256} << 10;
+constexpr std::size_t kWindowBytes = std::size_t{32} << 10;
 // Used when the reader is close behind the writer, where a large window would be mostly unwritten.
 constexpr std::size_t kRefreshWindowBytes = std::size_t{16} << 10;
 
@@ -93,7 +93,8 @@ std::string_view JournalTail::read(std::size_t min_bytes, bool refresh) {
   window_offset_ = offset_;
   // The length comes from a frame whose checksum is not verified yet, so it may be garbage.
   if (min_bytes > kWindowBytes && file_->size().value_or(0) < offset_ + min_bytes) min_bytes = 0;
-  if (window_.capacity() > 2 * kWindowBytes && min_bytes <= kWindowBytes) window_ = std::string();
+  if (window_.capacity() > 2 * kWindowBytes && min_bytes <= kWindowBytes)
+    std::string().swap(window_);
   const std::size_t size = std::max(min_bytes, refresh ? kRefreshWindowBytes : kWindowBytes);
   if (!file_->read_at(offset_, size, window_)) window_.clear();
   return window_;

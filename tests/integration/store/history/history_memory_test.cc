@@ -71,7 +71,7 @@ TEST_F(HistoryMemoryTest, EvictingDirectoriesDoesNotChangeCommits) {
 
 TEST_F(HistoryMemoryTest, CacheGrowsOnlyForDirectoriesThatChangeAgain) {
   constexpr int kDomains = 600;
-  constexpr std::size_t kNewBytes = store::ShadowTree::kNewDirectoryBytes;
+  constexpr std::size_t kNewBytes = 384U << 10U;  // The benchmark's memory target depends on it.
   scenario.keep_versions = false;
   make_records(kDomains, 0);
   EXPECT_LT(write_all(), kNewBytes + kNewBytes / 8);
