@@ -13,10 +13,11 @@ namespace {
 /// The journal growth that triggers a checkpoint is a quarter of the tree's size, within these
 /// limits. That bounds the replay during a restart and the memory of the retained segments, and
 /// makes the cost of checkpoints per journal byte independent of the tree's size.
-constexpr std::uint64_t kMinTriggerBytes = 1U << 20;
+constexpr std::uint64_t kMinTriggerBytes = 512U << 10;
 constexpr std::uint64_t kTriggerBytes = 16U << 20;
 /// The daemon is idle if it appends at most kIdleRecords in kIdleInterval. A quarter of the usual
-/// growth then triggers a checkpoint.
+/// growth, but at least kMinIdleBytes, then triggers a checkpoint.
+constexpr std::uint64_t kMinIdleBytes = 256U << 10;
 constexpr std::chrono::milliseconds kIdleInterval{100};
 constexpr std::uint64_t kIdleRecords = 2;
 /// A guest can appear idle and still write a lot, with a few large transactions.
@@ -27,6 +28,10 @@ constexpr std::uint64_t kTriggerRecords = 8'192;
 constexpr std::uint64_t kNodesPerRecord = 8;
 /// Every restart adds a segment, so frequent restarts also trigger a checkpoint.
 constexpr std::size_t kTriggerSegments = 32;
+
+std::uint64_t idle_bytes(std::uint64_t trigger_bytes) {
+  return std::max(kMinIdleBytes, trigger_bytes / 4);
+}
 
 }  // namespace
 
@@ -69,7 +74,7 @@ bool CheckpointScheduler::is_expensive() const noexcept { return deps_.config.ha
 void CheckpointScheduler::schedule_idle_check() {
   const store::Journal& journal = deps_.journal;
   if (idle_check_.is_pending() || is_expensive() ||
-      journal.bytes_since_checkpoint() < trigger_bytes() / 4)
+      journal.bytes_since_checkpoint() < idle_bytes(trigger_bytes()))
     return;
   if (deps_.server.clock().monotonic_us() < next_idle_checkpoint_us_) return;
   idle_check_seq_ = journal.last_seq();
@@ -81,7 +86,7 @@ void CheckpointScheduler::start_if_idle() {
   const Seq appended = journal.last_seq() - idle_check_seq_;
   if (busy() || journal.failing()) return;
   if (appended > kIdleRecords) return schedule_idle_check();
-  if (journal.bytes_since_checkpoint() < trigger_bytes() / 4) return;
+  if (journal.bytes_since_checkpoint() < idle_bytes(trigger_bytes())) return;
   next_idle_checkpoint_us_ = deps_.server.clock().monotonic_us() + kMinIdleCheckpointIntervalUs;
   deps_.on_idle();
 }

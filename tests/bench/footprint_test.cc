@@ -31,6 +31,8 @@ using namespace std::chrono_literals;
 
 // The limits. Give the reason for an increase in the commit message.
 constexpr double kMaxKibPerVm = 40;
+constexpr double kMaxSmallJournalMib = 2;
+constexpr double kMaxHistoryKibAfterBurst = 512;
 constexpr double kMaxIdleWakeUpsPerSecond = 0.5;
 constexpr double kMaxGrowthUnderChurn = 1.1;
 
@@ -96,6 +98,40 @@ TEST_F(Footprint, MemoryCheckDetectsLargerVms) {
   EXPECT_GT(kib_per_vm(100, static_cast<unsigned>(kMaxKibPerVm) + 1, 1), kMaxKibPerVm);
 }
 
+// The writes span several checkpoints, so the samples include the journal at its largest.
+TEST_F(Footprint, JournalOfSmallStoreIsWithinLimit) {
+  Host host({.state_parent = "/dev/shm"});
+  Server& server = host.server();
+  for (int batch = 0; batch < 24; ++batch) {
+    for (int i = 0; i < 64; ++i) {
+      host.toolstack().call(write_request("/node", fresh_value() + std::string(1900, 'x')));
+    }
+    server.settle();
+    ASSERT_TRUE(support::eventually([&] {
+      return server.journal_bytes() <= kMaxSmallJournalMib * kMib;
+    })) << server.journal_bytes() / kMib
+        << " MiB after batch " << batch;
+  }
+}
+
+TEST_F(Footprint, HistoryReturnsMemoryAfterFewLargeRecords) {
+  Host host({.state_parent = "/dev/shm"});
+  Server& server = host.server();
+  server.settle();
+  const std::array history{std::stoi(server.status("history-pid"))};
+  const double before = private_bytes(history);
+  std::vector<Frame> writes;
+  for (int i = 0; i < 200; ++i) {
+    writes.push_back(
+        write_request(fmt::format("/large/{}", i), fresh_value() + std::string(3900, 'x')));
+  }
+  host.toolstack().call_all(writes);
+  server.settle();
+  const auto growth_kib = [&] { return (private_bytes(history) - before) / kKib; };
+  EXPECT_TRUE(support::eventually([&] { return growth_kib() <= kMaxHistoryKibAfterBurst; }));
+  fmt::print("{:.0f} KiB retained\n", growth_kib());
+}
+
 TEST_F(Footprint, IdleWakeUpsAreWithinLimit) {
   Host host({.state_parent = "/dev/shm"});
   host.populate(10);
@@ -147,8 +183,8 @@ std::uint64_t churn(Host& host, std::deque<std::uint32_t>& domids, std::mt19937&
   return kVmRequests + kRounds * kRequestsPerRound;
 }
 
-// `tests/long churn` sends more requests. In a short run the caches are still filling, so only the
-// daemon's counters are checked.
+// `tests/long footprint` sends more requests. In a short run the caches are still filling, so only
+// the daemon's counters are checked.
 TEST_F(Footprint, MemoryStaysFlatUnderChurn) {
   constexpr std::size_t kPhases = 20;
   constexpr std::uint64_t kShortRun = 40'000;
@@ -271,11 +307,11 @@ void add_large_vm(Host& host) {
   host.toolstack().call_all(watches);
 }
 
-// `tests/long memory-limit` sets the limit, which covers all processes, the journal
+// `tests/long footprint` sets the limit, which covers all processes, the journal
 // in its tmpfs, the page cache and the kernel's memory for them.
 TEST_F(Footprint, Serves500LargeVmsWithinMemoryLimit) {
   const std::uint64_t limit_mib = support::run_size<std::uint64_t>(0);
-  if (limit_mib == 0) GTEST_SKIP() << "creates a cgroup; run tests/long memory-limit as root";
+  if (limit_mib == 0) GTEST_SKIP() << "creates a cgroup; run tests/long footprint as root";
   const MemoryCgroup cgroup(limit_mib << 20U);
   Host host({.cgroup = cgroup.path()});
   Server& server = host.server();

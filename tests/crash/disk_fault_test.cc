@@ -149,7 +149,7 @@ TEST_F(DiskFault, JournalDiskFull_RejectsWritesThenResumesWithoutLoss) {
   expect_acknowledged_writes();
   EXPECT_EQ(status_value(*client_, "journal-state"), "failing");
   EXPECT_TRUE(wait_for_log("rejecting writes with ENOSPC")) << daemon_->output();
-  const auto before = dump_store(*client_);
+  const std::size_t other_nodes = dump_store(*client_).size() - acknowledged_.size();
 
   mount_->remove_ballast();
   expect_writes_resume();
@@ -157,7 +157,7 @@ TEST_F(DiskFault, JournalDiskFull_RejectsWritesThenResumesWithoutLoss) {
   expect_acknowledged_writes();
   restart();
   expect_acknowledged_writes();
-  EXPECT_EQ(dump_store(*client_).size(), before.size());
+  EXPECT_EQ(dump_store(*client_).size(), other_nodes + acknowledged_.size());
   expect_history_catches_up();
 }
 

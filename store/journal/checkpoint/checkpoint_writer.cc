@@ -22,6 +22,8 @@ class BlockWriter {
   BlockWriter(EnvFile& file, const CheckpointMeta& meta) : file_(file) {
     out_ = encode_checkpoint_header(meta);
     seed_ = checkpoint_seed(out_);
+    // The thread's heap retains every page that these buffers touch, so avoid copies.
+    block_.reserve(kBlockPayloadBytes + kBlockPayloadBytes / 8);
     begin_block();
   }
 
@@ -75,7 +77,7 @@ class BlockWriter {
     append_varint(block_, lists_.size());
     append_varint(block_, index_);
     close_block(Section::kEnd);
-    flush();
+    flush(out_);
     return result_;
   }
 
@@ -124,15 +126,19 @@ class BlockWriter {
 
   void close_block(Section section, std::uint16_t flags = 0) {
     seal_block(block_, section, index_++, seed_, flags);
-    out_.append(block_);
+    if (out_.size() + block_.size() < kWriteBufferBytes) {
+      out_.append(block_);
+    } else {
+      flush(out_);
+      flush(block_);
+    }
     begin_block();
-    if (out_.size() >= kWriteBufferBytes) flush();
   }
 
-  void flush() {
-    if (result_) result_ = file_.write_at(offset_, out_);
-    offset_ += out_.size();
-    out_.clear();
+  void flush(std::string& buffer) {
+    if (result_ && !buffer.empty()) result_ = file_.write_at(offset_, buffer);
+    offset_ += buffer.size();
+    buffer.clear();
   }
 
   EnvFile& file_;

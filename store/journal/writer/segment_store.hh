@@ -18,7 +18,7 @@
 namespace vxs::store {
 
 /// The initial and minimum size of a segment.
-inline constexpr std::uint64_t kSmallSegmentBytes = 512U << 10;
+inline constexpr std::uint64_t kSmallSegmentBytes = 128U << 10;
 
 /// A journal segment. The members that are constant after creation may be read from any thread.
 struct Segment {
