@@ -255,8 +255,10 @@ void Daemon::run_deferred_work() {
   checkpoints_->set_published_seq(service_.sessions().published_seq());
   if (!restart_reason_.empty() && !checkpoints_->busy() && !is_stopping_)
     restart(std::exchange(restart_reason_, {}));
+  const bool may_reply = updater_->is_active();
   has_deferred_work_ = updater_->step() || checkpoints_->busy();
-  service_.transports().flush();  // the updater may have queued its reply
+  // Avoid a second flush for every request while a checkpoint is being written.
+  if (may_reply || !checkpoints_->busy()) service_.transports().flush();
 }
 
 bool Daemon::reload_configuration() {

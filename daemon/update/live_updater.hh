@@ -66,6 +66,8 @@ class LiveUpdater final : public UpdateHost {
   /// progress and step() must be called in the next iteration. Otherwise returns false, and the
   /// caller must flush output because a reply to `-s` may have been queued.
   [[nodiscard]] bool step();
+  /// Returns true if the next step() may queue a reply.
+  [[nodiscard]] bool is_active() const noexcept { return swapping_ || request_; }
 
  private:
   void fail(const std::string& text);

@@ -120,16 +120,19 @@ TEST_F(Footprint, HistoryReturnsMemoryAfterFewLargeRecords) {
   server.settle();
   const std::array history{std::stoi(server.status("history-pid"))};
   const double before = private_bytes(history);
-  std::vector<Frame> writes;
-  for (int i = 0; i < 200; ++i) {
-    writes.push_back(
-        write_request(fmt::format("/large/{}", i), fresh_value() + std::string(3900, 'x')));
+  // The first round may coincide with the release of memory that follows every start-up.
+  for (int round = 0; round < 2; ++round) {
+    std::vector<Frame> writes;
+    for (int i = 0; i < 200; ++i) {
+      writes.push_back(
+          write_request(fmt::format("/large/{}", i), fresh_value() + std::string(3900, 'x')));
+    }
+    host.toolstack().call_all(writes);
+    server.settle();
+    const auto growth_kib = [&] { return (private_bytes(history) - before) / kKib; };
+    EXPECT_TRUE(support::eventually([&] { return growth_kib() <= kMaxHistoryKibAfterBurst; }));
+    fmt::print("{:.0f} KiB retained\n", growth_kib());
   }
-  host.toolstack().call_all(writes);
-  server.settle();
-  const auto growth_kib = [&] { return (private_bytes(history) - before) / kKib; };
-  EXPECT_TRUE(support::eventually([&] { return growth_kib() <= kMaxHistoryKibAfterBurst; }));
-  fmt::print("{:.0f} KiB retained\n", growth_kib());
 }
 
 TEST_F(Footprint, IdleWakeUpsAreWithinLimit) {
