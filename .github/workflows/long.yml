@@ -61,22 +61,15 @@ jobs:
           git config --system safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the test `upgrade` builds an earlier release
+          fetch-depth: 0 # the suite `old-release` builds an earlier release
       - uses: actions/cache/restore@v4 # saved by ci.yml
         with:
           path: /ccache
           key: ccache-tests-${{ github.sha }}
           restore-keys: ccache-tests-
       - name: Build
-        shell: bash
         timeout-minutes: 45
-        run: |
-          . tools/dev/packages.sh
-          install_missing "${build_packages[@]}" "${check_packages[@]}" "${analysis_packages[@]}" \
-            "${replication_packages[@]}" "${package_packages[@]}" "${web_packages[@]}" \
-            "${static_packages[@]}"
-          cmake --preset release
-          cmake --build --preset release --parallel "$(nproc)"
+        run: tests/long build
       - name: Test
         timeout-minutes: 300
         run: tests/long ${{ matrix.name }} ${{ matrix.name == 'soak' && '--minutes 180' || '' }}
@@ -86,6 +79,6 @@ jobs:
           name: ${{ matrix.name }}
           retention-days: 30
           path: |
-            build/long
+            build/long/*.log
             build/under_load.*
             build-fuzz/findings

@@ -5,7 +5,7 @@ set(VXS_TEST_BIN ${PROJECT_BINARY_DIR}/tests/bin)
 
 # Every test has the label of one tier, which its directory sets in VXS_TIER. It may also have the
 # labels `sanitize` (CI runs it under ASan) and `threads` (under TSan), or `sanitize_long` and
-# `threads_long` (only `tests/long sanitizers` does), and `guest_input` (tools/dev/coverage runs it).
+# `threads_long` (only `tests/long asan tsan` does), and `guest_input` (tools/dev/coverage runs it).
 # A plain tools/check also runs the system tests that have the label `pool`.
 # The target LABEL_tests builds the programs that the tests with that label need.
 foreach(label unit integration crash system bench lint sanitize sanitize_long threads threads_long

@@ -39,3 +39,7 @@ vxs_add_test(old_bash COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/ol
 # The quickstart needs no test library, shares its objects with tools/check and rejects old tools.
 vxs_add_test(quickstart_setup
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/quickstart_setup_test.py)
+
+# The release gate resumes, reports failures and fits into eight hours.
+vxs_add_test(gate COMMAND env PYTHONPATH=${PROJECT_SOURCE_DIR}/tests/gate GIT_CONFIG_GLOBAL=/dev/null
+  /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/gate_test.py)

@@ -1,5 +1,5 @@
 # Tests the state that a restarted daemon finds in the session area. The kill test runs 200 kills;
-# `tests/long sessions` runs more.
+# `tests/long kills` runs more.
 vxs_test(session_crash_test
   SOURCES
     echo.cc

@@ -260,8 +260,8 @@ TEST_F(History, GuestDataCannotInjectIntoMessagesRefsOrTerminals) {
 
 /// Tests the per-guest history quota. By default, the test scales the quota and the allowed disk
 /// usage down to a sixteenth, and the flood writes four times that disk usage.
-/// `tests/long flood` runs the full test: ten minutes with the standard quota must use less than
-/// 200 MB.
+/// `tests/long footprint` runs the full test: ten minutes with the standard quota must use less
+/// than 200 MB.
 class HistoryQuota : public History {
  protected:
   static constexpr int kScaleDivisor = 16;

@@ -19,7 +19,7 @@
 namespace vxs::abuse {
 namespace {
 
-/// Returns the duration of a flood. `tests/long low-space` extends it.
+/// Returns the duration of a flood. `tests/long hostile` extends it.
 seconds flood_time(int default_seconds) { return seconds(support::run_size(default_seconds)); }
 
 std::string random_text(std::mt19937_64& random, std::size_t size) {

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """Runs the commands of docs/how-to/pool.md as they are written, on simulated machines.
 
-ctest runs the classes Guide and NewCa. `tests/long pool-setup` runs all classes, on etcd 3.4 and 3.5.
+ctest runs the classes Guide and NewCa. `tests/long pool-setup` runs the others, and
+`tests/long etcd-3.5` runs all of them on that version.
 """
 
 import itertools

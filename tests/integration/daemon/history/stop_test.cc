@@ -76,7 +76,7 @@ class Flood {
 };
 
 // Shutdown once took 7.5 s after a million commits, because it waited for unread records and for
-// pack compaction. `tests/long shutdown` tests at that scale.
+// pack compaction. `tests/long thresholds` tests at that scale.
 TEST(Stop, TakesAtMostOneSecondUnderLoadAndRestartCatchesUp) {
   support::reserve_shared_memory();
   const long commits = support::run_size(30'000L);

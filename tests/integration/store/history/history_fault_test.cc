@@ -160,7 +160,7 @@ TEST(HistoryFaults, RecreatesPartiallyCreatedRepository) {
   _exit(0);
 }
 
-// Minimum test duration, from VXS_SIZE (set by `tests/long readers`). By default the test
+// Minimum test duration, from VXS_SIZE (set by `tests/long storage`). By default the test
 // ends after kMinKills kills.
 std::chrono::seconds min_duration() { return std::chrono::seconds(support::run_size(0)); }
 

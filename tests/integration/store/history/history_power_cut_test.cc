@@ -30,7 +30,7 @@ namespace vxs::history_test {
 namespace {
 
 // Kept low because the check after each cut gets slower as the history grows. `tests/long
-// power-cuts` repeats the test with other seeds.
+// storage` repeats the test with other seeds.
 const int kCuts = support::quick_or_full(10, 25);
 unsigned seed() { return static_cast<unsigned>(support::run_seed(7)); }
 

@@ -1,0 +1,168 @@
+"""Schedules the suites of the release gate. README.md describes its behaviour."""
+
+import fcntl
+import functools
+import math
+import os
+import subprocess
+import sys
+import time
+
+from page import UNFINISHED, Page, Row
+from runner import PASSED, Run
+from suites import ALONE, BOTH
+
+PAGE = "docs/internals/release-tests.md"
+NOT_DOCUMENTS = (":!*.md", ":!docs/man", ":!docs/pictures")
+
+
+def needs(suite):
+    return {"build", *suite.needs} - {suite.name}
+
+
+def with_needs(suites, names, ready):
+    """Returns the named suites and those that they need, unless these are in `ready`, in order."""
+    names = set(names)
+    for suite in reversed(suites):
+        if suite.name in names:
+            names |= needs(suite) - ready
+    return [suite for suite in suites if suite.name in names]
+
+
+def next_suite(pending, running, ready, minutes=math.inf):
+    """Returns the first suite that can start now and is expected to end in time, or None."""
+    for suite in pending:
+        if (needs(suite) <= ready and suite.minutes <= minutes
+                and suite.cpus + sum(other.cpus for other in running) <= ALONE
+                and not any(suite.locks and suite.locks == other.locks for other in running)):
+            return suite
+    return None
+
+
+def estimate(suites, ready=()):
+    """Returns the expected minutes of a run. All suites slow down while they exceed two CPUs."""
+    pending, running, ready, total = list(suites), {}, set(ready), 0
+    while pending or running:
+        while suite := next_suite(pending, running, ready):
+            pending.remove(suite)
+            running[suite] = suite.minutes
+        first = min(running, key=running.get)
+        total += running[first] * max(1, sum(min(suite.cpus, BOTH) for suite in running) / BOTH)
+        running = {suite: left - running[first] for suite, left in running.items() if suite != first}
+        ready.add(first.name)
+    return total
+
+
+def git(directory, *arguments):
+    return subprocess.check_output(["git", "-C", directory, *arguments], text=True).strip()
+
+
+def differs(root, *arguments):
+    """Also returns True for an unknown commit."""
+    return subprocess.run(["git", "-C", root, "diff", "--quiet", *arguments], capture_output=True).returncode != 0
+
+
+def age(root, head, commit):
+    if differs(root, commit, head, "--", *NOT_DOCUMENTS, ":!tests"):
+        return "older code"
+    return "older tests" if differs(root, commit, head, "--", *NOT_DOCUMENTS) else ""
+
+
+def check_out(root, source, head):
+    """Updates the gate's checkout to `head`, unless only the page differs. Returns its commit."""
+    git(root, "init", "--quiet", source)
+    git(source, "fetch", "--quiet", "--update-shallow", root, "HEAD")
+    target = head if differs(source, "HEAD", head, "--", f":!{PAGE}") else "HEAD"
+    git(source, "checkout", "--quiet", "--force", "--detach", target)
+    git(source, "clean", "--quiet", "--force", "-d")
+    return git(source, "rev-parse", "--short=8", "HEAD")
+
+
+def report(text):
+    print(time.strftime("%H:%M"), text, flush=True)
+
+
+class Gate:
+    """The gate for the commit that is checked out in `root`. Exits if another one is running."""
+
+    def __init__(self, root, suites):
+        if differs(root, "HEAD", "--", *NOT_DOCUMENTS):
+            sys.exit("cannot run the gate: it tests a commit, but the code has uncommitted changes")
+        self._suites, self._work = suites, root / "build-gate"
+        # A file in `ready` names the commit on which the suite has passed on this machine.
+        self._source, self._stamps = self._work / "source", self._work / "ready"
+        self._stamps.mkdir(parents=True, exist_ok=True)
+        self._lock = (self._work / "lock").open("w")
+        try:
+            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            sys.exit("cannot run the gate: it is already running")
+        self._commit = check_out(root, self._source, git(root, "rev-parse", "HEAD"))
+        self._age = functools.cache(functools.partial(age, root, self._commit))
+        self._page = Page(root / PAGE, suites, self._commit, self._age)
+
+    def _has_passed(self, name, keep_older):
+        row = self._page.rows.get(name)
+        return bool(row) and row.result == PASSED and (keep_older or not self._age(row.commit))
+
+    def _is_due(self, name, keep_older):
+        row = self._page.rows.get(name)
+        if not row or row.result == UNFINISHED:
+            return True
+        return bool(self._age(row.commit)) and not self._has_passed(name, keep_older)
+
+    def _plan(self, names, ready):
+        """Returns the suites to run. Those that only repeat a pass come last."""
+        new = with_needs(self._suites, [name for name in names if not self._has_passed(name, True)], ready)
+        return new + [suite for suite in with_needs(self._suites, names, ready) if suite not in new]
+
+    def _start(self, suite):
+        old = self._page.rows.get(suite.name)
+        (self._stamps / suite.name).unlink(missing_ok=True)
+        run = Run(suite, self._source, self._source / "build", self._work / "logs",
+                  seed=old.seed if old and old.result != PASSED else None)
+        self._page.record(Row(suite.name, self._commit, run.size, run.seed))
+        report(f"{suite.name}: started; log: {run.log}")
+        return run
+
+    def _move_changes(self, patch):
+        """Moves a suite's changes to tracked files from the gate's checkout to the working tree."""
+        if differs(self._source):
+            git(self._source, "diff-files", "--binary", f"--output={patch}")
+            git(self._source, "checkout", "--quiet", "--force")
+            status = subprocess.run(["git", "apply", patch], cwd=self._work.parent).returncode
+            report(f"{'cannot apply' if status else 'applied'} {patch}")
+
+    def _finish(self, run):
+        """Returns whether the suite passed."""
+        self._move_changes(run.log.with_suffix(".patch"))
+        row = Row(run.suite.name, self._commit, run.size, run.seed, *run.finish())
+        self._page.record(row)
+        report(f"{row.suite}: {row.result.lower()} after {row.minutes:.1f} min (estimate: {run.suite.minutes})")
+        if not row.failed:
+            (self._stamps / row.suite).write_text(self._commit)
+        return not row.failed
+
+    def run(self, names=(), minutes=math.inf, keep_older=False):
+        """Runs the named suites, or else all that are due. Returns whether the whole gate has passed."""
+        deadline = time.monotonic() / 60 + minutes
+        names = names or [suite.name for suite in self._suites if self._is_due(suite.name, keep_older)]
+        ready = {stamp.name for stamp in self._stamps.iterdir() if stamp.read_text() == self._commit} - set(names)
+        pending, running = self._plan(names, ready), {}
+        self._page.write()
+        report(f"suites to run: {len(pending)}, in about {estimate(pending, ready):.0f} min")
+        while True:
+            while suite := next_suite(pending, [run.suite for run in running.values()], ready,
+                                      deadline - time.monotonic() / 60):
+                pending.remove(suite)
+                run = self._start(suite)
+                running[run.process.pid] = run
+            if not running:
+                break
+            run = running.pop(os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT).si_pid)
+            if self._finish(run):
+                ready.add(run.suite.name)
+        for suite in pending:
+            report(f"{suite.name}: not started; needs {', '.join(sorted(needs(suite) - ready)) or 'more time'}")
+        report(self._page.summary())
+        return not pending and all(self._has_passed(suite.name, keep_older) for suite in self._suites)

@@ -1,0 +1,208 @@
+"""The suites of tests/long, in the order of the release gate. The gate runs all of them."""
+
+import dataclasses
+import pathlib
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+
+# The number of CPUs that a suite uses. The gate runs suites together up to a sum of ALONE.
+SLEEPS, WAITS, ONE, BOTH, ALONE = 0.05, 0.4, 1, 2, 2.5
+
+
+@dataclasses.dataclass(frozen=True)
+class Suite:
+    name: str
+    group: str
+    minutes: float  # an estimate for `size`, on two idle CPUs with empty caches
+    cpus: float
+    description: str  # {} is the size
+    script: str  # bash; runs in the source directory, after prelude.sh
+    size: int = 0  # 0 if the suite has no size
+    needs: tuple = ()  # the suites whose files it uses, apart from `build`
+    locks: str = ""  # names a directory that only one suite can use at a time
+
+
+def on_pool(scenarios):
+    return "on_hosts 12 run --pool " + " ".join(scenarios)
+
+
+POOL_START = ["boot", "install", "create", "start"]
+POOL_STORAGE = ["ha-store", "lvm", "post-mortem", "save"]
+POOL_REST = sorted({path.stem for path in (ROOT / "tests/system/host/pool-scenarios").glob("*.sh")}
+                   - {*POOL_START, *POOL_STORAGE})
+
+SUITES = [
+    # It installs the packages of all suites, because concurrent runs of apt fail.
+    Suite("build", "platform", 14, BOTH, "Install the tools; build all programs and tests",
+          """for list in {build,check,analysis,replication,web,xen,host,arm64_xen}_packages \
+               {static,package,rpm,release}_packages; do
+               list+='[@]'
+               wanted+=("${!list}")
+             done
+             install_missing "${wanted[@]}" systemd-container iproute2 podman runc
+             tools/dev/promtool --download
+             configure release -DVXS_STATIC=ON
+             compile release"""),
+
+    # The suites that 0.3.0 skipped, and their builds.
+    Suite("trixie", "platform", 17, BOTH, "Run both README commands on a new Debian 13, as root",
+          "tests/system/packages/on_debian --new --as root trixie"),
+    Suite("package-13", "platform", 8, BOTH, "Build the packages on Debian 13",
+          """tests/system/packages/on_debian trixie tools/package deb --output build-package/trixie
+             keep_packages 13 build-package/trixie"""),
+    Suite("package", "platform", 8, BOTH, "Build the packages on Debian 12, and test their programs",
+          """tools/package deb
+             keep_packages 12 build-package
+             tests/system/packages/binaries "$build" build-package/vxenstored_*.deb"""),
+    Suite("pool", "platform", 20, BOTH, "Create a pool of emulated Xen hosts, and start a VM",
+          on_pool(POOL_START), needs=("package",), locks="hosts-12"),
+    Suite("pool-faults", "platform", 22, BOTH, "In that pool, migrate a VM, and lose hosts and the quorum",
+          on_pool(["--resume", *POOL_REST]), needs=("pool",), locks="hosts-12"),
+    Suite("pool-storage", "platform", 20, BOTH, "In that pool, test the HA store, LVM, a save and a post-mortem",
+          on_pool(["--resume", *POOL_STORAGE]), needs=("pool",), locks="hosts-12"),
+    Suite("load", "soak", 10, ALONE, "Run the default tests under CPU and disk load (runs: {})",
+          """unset VXS_SEED
+             VXS_QUICK=1 tests/under_load $size "$build" -L '^(unit|integration|crash|lint|pool)$'""", 1),
+    Suite("bookworm", "platform", 8, BOTH,
+          "Run both README commands on a new Debian 12, with a container's privileges",
+          "tests/system/packages/on_debian --new --ccache --as container bookworm"),
+    Suite("old-release", "platform", 5, BOTH, "Build 0.3.0 from the Git history",
+          """old=${VXS_OLD_BUILD_DIR:-$(tests/integration/daemon/update/releases/build-old "$build")}
+             echo "$old" >"$build/long/old-release"
+          """),
+    Suite("asan", "platform", 28, BOTH, "Run all tests that support ASan and UBSan", "sanitize asan sanitize"),
+    Suite("tsan", "platform", 7, BOTH, "Run all tests that support TSan", "sanitize tsan threads"),
+    Suite("tidy", "platform", 20, BOTH, "Run clang-tidy on every product source", "tools/dev/lint --all"),
+    Suite("release", "platform", 22, BOTH, "Check that the packages are reproducible; build them with rpmbuild",
+          'tests/system/packages/release "$build"'),
+    Suite("arm64", "platform", 10, BOTH, "Cross-compile, and run the core unit tests under qemu-user",
+          "tests/system/packages/arm64"),
+    Suite("testing", "platform", 17, BOTH, "Run both README commands on a new Debian testing, as an ordinary user",
+          "tests/system/packages/on_debian --new --as user testing"),
+    Suite("dev", "platform", 20, BOTH, "Check the syntax of each file separately, to find missing includes",
+          "tools/dev/check-sources syntax"),
+    Suite("host-13", "platform", 40, ONE, "Test the package on an emulated Debian 13 Xen host",
+          "on_hosts 13 run", needs=("package-13",)),
+
+    Suite("upgrade", "platform", 5, ONE, "Upgrade stores and a pool from 0.3.0; return after failed updates",
+          """use_old_release
+             part upgrade_test
+             part python3 tests/integration/daemon/update/releases/blocked_update_test.py
+             part python3 tests/integration/year/year_test.py --upgrade-from "$VXS_OLD_BUILD_DIR"
+             part /usr/bin/python3 tests/system/etcd/pool_upgrade_test.py
+             part /usr/bin/python3 tests/system/etcd/ha_history_test.py -k upgrade""", needs=("old-release",)),
+    Suite("host-upgrade", "platform", 15, ONE, "Upgrade an emulated Xen host from 0.3.0, with running guests",
+          'use_old_release; on_hosts 12 run --upgrade-from "$VXS_OLD_BUILD_DIR"',
+          needs=("package", "old-release"), locks="hosts-12"),
+    Suite("host", "platform", 35, ONE, "Test the package on an emulated Debian 12 Xen host",
+          "on_hosts 12 run", needs=("package",), locks="hosts-12"),
+    Suite("record", "platform", 8, ONE, "Record a sample of tests/recordings again, with HVM guests",
+          'on_hosts 12 record --daemon vxenstored --output "$build/long/recordings" basic hvm',
+          needs=("package",), locks="hosts-12"),
+    Suite("xen", "platform", 12, ONE, "Run all scenarios on Xen 4.17; the static programs; a Xenstore domain",
+          """static=(--vxenstored "$build/static/vxenstored-static" --vxs "$build/static/vxs-static")
+             part tests/system/xen/run --build "$build"
+             part tests/system/xen/run "${static[@]}" guest kill9 history swap
+             part tests/system/xen/run "${static[@]}" --xenstore-domain"""),
+    Suite("xen-trixie", "platform", 12, ONE, "Run all scenarios on Xen 4.20; a Xenstore domain; a PVH dom0",
+          """trixie='tests/system/packages/on_debian trixie'
+             $trixie tools/quickstart
+             for option in '' --xenstore-domain --pvh-dom0; do
+               part $trixie tests/system/xen/run $option
+             done"""),
+    Suite("xen-arm64", "platform", 8, ONE, "Run the scenarios and a dom0less guest on Xen for arm64",
+          "tests/system/xen/run --arch arm64", needs=("arm64",)),
+    Suite("xl-pairs", "platform", 12, ONE, "Race pairs of xl commands on Xen, and compare all three daemons",
+          'tests/system/xen/xl-pairs "$build"'),
+    Suite("container", "platform", 7, BOTH, "Build the Containerfile with Podman, and query its web UI",
+          "tests/system/packages/container"),
+    Suite("units", "platform", 2, WAITS, "Start, exercise, kill and stop every unit under a real systemd",
+          'tests/system/systemd/systemd_test "$build"'),
+    Suite("pool-setup", "platform", 30, WAITS, "Follow the pool guide with failures and kills, on etcd 3.4",
+          "use_old_release; /usr/bin/python3 tests/system/etcd/pool_guide_test.py Failures Variants Interruptions",
+          needs=("old-release",)),
+    Suite("etcd-3.5", "platform", 40, WAITS, "Run the replication tests and the whole pool guide on etcd 3.5",
+          """use_old_release
+             part tests/system/etcd/with-etcd-3.5 replication_system_test
+             part tests/system/etcd/with-etcd-3.5 /usr/bin/python3 tests/system/etcd/pool_guide_test.py""",
+          needs=("old-release",), locks="etcd-3.5"),
+    Suite("excerpts", "platform", 4, ONE, "Diagnose one in {} of the recordings' excerpts and boundaries",
+          """for name in excerpt duration boundary; do
+               part VXS_STRIDE=$size /usr/bin/python3 tests/integration/recordings/${name}_test.py
+             done""", 7),
+
+    # The other parts of a soak grow in proportion to its size.
+    Suite("kills", "soak", 4, BOTH, "Kill the daemon {} times under load; kill all processes; check for leaks",
+          """soak="kill_soak --seed $VXS_SEED"
+             part $soak --kills $size --clients 32 --guests 32
+             part $soak --kills $((size / 20 + 1)) --kill-all
+             part $soak --kills $((size / 20 + 1)) --kill-all --directory /tmp
+             part restart_leaks --restarts $((size / 5))
+             sized 'size * 2' supervisor_crash_test --gtest_filter='*.DoesNotLeakOverManyRestarts'
+             sized 'size / 2' supervisor_crash_test --gtest_filter='-*.DoesNotLeakOverManyRestarts'
+             sized size session_crash_test --gtest_filter='SessionKill.*'""", 1000),
+    Suite("crash-points", "soak", 3, ONE, "Crash at each crash point, with and without guests (rounds: {})",
+          """for mode in '' '--clients 8 --guests 8' '--clients 8 --ha-store' \
+               '--clients 4 --guests 4 --directory /tmp --slow-disk'; do
+               part kill_soak --seed $VXS_SEED --crash-points $size $mode
+             done""", 1),
+    Suite("differential", "soak", 4, ONE, "Compare {} random requests with C xenstored, and hot-swap with it",
+          """sized size differential_test --gtest_filter='*Vxenstored*'
+             part swap_soak --seed $VXS_SEED --swaps $((size / 10000 + 1))""", 100_000),
+    Suite("transactions", "soak", 2, ONE, "Check {} steps of random transactions, and histories of races",
+          """sized size transactions_integration_test --gtest_filter='Oracle.*'
+             sized size transactions_test --gtest_filter='Resume*'
+             sized 'size / 100000' python3 tests/integration/races/random_test.py""", 1_000_000),
+    Suite("hostile", "soak", 3, ONE, "Run {} steps of colluding guests, garbage in rings, and floods",
+          """sized size collusion_test --gtest_filter='*.Random*'
+             sized 'size * 50000' transport_test --gtest_filter='*Hostile*'
+             sized 'size / 80' abuse_test --gtest_filter='MinimalJournal.*:SmallRun.*'""", 2000),
+    Suite("storage", "soak", 3, ONE, "Kill {} journal workloads; cut the history's power; kill its writer",
+          """sized size journal_integration_test --gtest_filter='*/JournalCrashes.*'
+             for ((series = 0; series * 250 < size; series++)); do
+               part VXS_SEED=$((VXS_SEED + series)) history_power_cut_test
+             done
+             sized 'size / 10' history_integration_test --gtest_filter='*EveryReader*'""", 500),
+    Suite("year", "soak", 3, ONE, "Check the history during {} random years in a host's life",
+          "sized size python3 tests/integration/year/year_test.py", 2),
+    Suite("simulation", "soak", 3, ONE, "Simulate {} fault schedules of an HA store; failovers; disk locks",
+          """sized size replication_integration_test --gtest_filter='Simulation.*:SimulatedSchedules.*'
+             sized 'size / 2000' app_integration_test --gtest_filter='Failover.*'
+             sized 'size / 500' replication_test --gtest_filter='PoolLockModel.*'""", 100_000),
+    Suite("replication", "soak", 14, WAITS,
+          "Inject {} faults into an HA store, and race for a disk, on etcd 3.4 and 3.5",
+          """for etcd in '' tests/system/etcd/with-etcd-3.5; do
+               sized size $etcd replication_system_test --gtest_filter='HaStore.*Faults'
+               sized 'size * 20 / 3' $etcd replication_system_test --gtest_filter='DiskLockRace.*'
+             done""", 150, locks="etcd-3.5"),
+    Suite("procedures", "soak", 12, WAITS, "Run {} random orders of a pool's procedures, on etcd 3.4 and 3.5",
+          """for etcd in '' tests/system/etcd/with-etcd-3.5; do
+               part $etcd /usr/bin/python3 tests/system/etcd/procedures_test.py --seed $VXS_SEED --runs $size
+             done""", 2, locks="etcd-3.5"),
+    Suite("packages", "soak", 3, ONE, "Run {} random package lifecycles, and test the RPM",
+          'sized size tests/system/packages/lifecycle "$build"', 10),
+    Suite("fuzz", "soak", 7, BOTH, "Run each fuzzer for {} s", "tests/fuzz/run --seconds $size", 40),
+
+    Suite("footprint", "perf", 15, ONE,
+          "Check memory during {} requests and in 128 MiB, and the history's size limits",
+          """sized size footprint_test --gtest_filter='Footprint.MemoryStaysFlat*'
+             sized 128 footprint_test --gtest_filter='Footprint.*MemoryLimit'
+             sized 600 abuse_test --gtest_filter='HistoryQuota.*'
+             sized 10 history_integration_test --gtest_filter='HistorySizeTest.*'""", 4_000_000),
+    Suite("disk-writes", "perf", 28, SLEEPS, "Measure the disk writes for {} s at 5 changes per second",
+          "sized size history_process_integration_test --gtest_filter='DiskCost.*'", 1640),
+    Suite("xen-start-cost", "perf", 2, BOTH, "Compare the CPU time of a VM start with the stock daemons on Xen",
+          'tests/system/xen/start-cost "$build"'),
+    Suite("benchmark", "perf", 25, ALONE, "Compare with the stock daemons and 0.3.0, and check the targets",
+          'use_old_release; tests/bench/publish "$build"', needs=("old-release",)),
+    Suite("thresholds", "perf", 10, ALONE, "Check the latency limits, and a shutdown after {} writes",
+          """part tests/bench/check_thresholds "$build"
+             sized 60 history_process_integration_test --gtest_filter='PublishLatency.*'
+             sized size history_process_integration_test --gtest_filter='Stop.*'""", 1_000_000),
+    Suite("queries", "perf", 6, ALONE, "Check that each vxs query on {} changes takes at most 100 ms of CPU time",
+          "sized size vxs_integration_test --gtest_filter='QueryLatencyTest.*'", 1_000_000),
+    Suite("web-ui", "perf", 6, ALONE, "Measure the latency and resource usage of the web UI on {} changes",
+          "sized size tests/system/web/run performance", 1_000_000),
+    Suite("copies", "perf", 10, ALONE, "Measure the lag and the cost of the histories' copies with {} hosts",
+          "/usr/bin/python3 tests/system/etcd/measure_copies.py $size", 64),
+]

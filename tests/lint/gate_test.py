@@ -1,0 +1,160 @@
+#!/usr/bin/python3
+"""Checks the plan of the release gate, and runs tests/long with trivial suites in a scratch repository."""
+
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+
+from gate import PAGE, estimate, git, needs, next_suite
+from page import parse
+from suites import ALONE, ONE, ROOT, SUITES, WAITS, Suite
+
+# Each suite logs its name, and runs the file of that name in $CONTROL.
+TRIVIAL_SUITES = """
+def trivial(name, minutes, **options):
+    return Suite(name, "soak", minutes, BOTH, "Test", f'echo {name} >>"$CONTROL/ran"; . "$CONTROL/{name}"', **options)
+SUITES = [trivial("build", 1), trivial("a", 1, size=1000), trivial("b", 1000, needs=("a",)), trivial("c", 1)]
+"""
+
+
+class Plan(unittest.TestCase):
+    def test_estimates_fit_into_eight_hours_in_short_steps(self):
+        self.assertLessEqual(estimate(SUITES), 8 * 60)
+        self.assertLessEqual(max(suite.minutes for suite in SUITES), 40)
+
+    def test_suites_are_valid_and_follow_their_needs(self):
+        earlier = set()
+        for suite in SUITES:
+            self.assertNotIn(suite.name, earlier)
+            self.assertLessEqual(needs(suite), earlier)
+            earlier.add(suite.name)
+            subprocess.run(["bash", "-n", "-c", suite.script], check=True)
+            for path in re.findall(r"(?<![\w/])(?:tests|tools)/[\w/.-]+", suite.script):
+                self.assertTrue((ROOT / path).exists(), path)
+
+    def test_page_accounts_for_every_suite(self):
+        for suite in SUITES:
+            self.assertTrue(f"| `{suite.name}` |" in (ROOT / PAGE).read_text(),
+                            f"the page lacks {suite.name}: run tests/long gate --minutes 0")
+
+    def test_cited_suites_exist(self):
+        known = {"gate", *(suite.name for suite in SUITES), *(suite.group for suite in SUITES)}
+        for name in subprocess.check_output([ROOT / "tools/dev/list-files"], text=True).split("\0"):
+            if (ROOT / name).is_file() and name != "CHANGELOG.md":
+                for cited in re.findall(rb"`tests/long((?: [a-z][\w.-]*)+)", (ROOT / name).read_bytes()):
+                    self.assertEqual(set(cited.decode().split()) - known, set(), name)
+
+    def test_only_compatible_suites_overlap(self):
+        def overlap(*cpus, locks=""):
+            new, *running = (Suite("x", "", 1, each, "", "", locks=locks) for each in cpus)
+            return next_suite([new], running, {"build"})
+        self.assertTrue(overlap(ONE, ONE, WAITS))
+        self.assertFalse(overlap(ONE, ONE, ONE))
+        self.assertFalse(overlap(ONE, ONE, locks="cache"))
+        self.assertFalse(overlap(ALONE, min(suite.cpus for suite in SUITES)))
+
+
+class Command(unittest.TestCase):
+    def setUp(self):
+        self.control = pathlib.Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, self.control)
+        self.root = self.control / "checkout"
+        for directory in "tests/gate", "tools/dev":
+            shutil.copytree(ROOT / directory, self.root / directory)
+        shutil.copy(ROOT / "tests/long", self.root / "tests")
+        shutil.copy(ROOT / ".gitignore", self.root)
+        (self.root / PAGE).parent.mkdir(parents=True)
+        git(self.root, "init", "--quiet")
+        self.commit("tests/gate/suites.py", TRIVIAL_SUITES)
+
+    def commit(self, name, text="more\n"):
+        with (self.root / name).open("a") as file:
+            file.write(text)
+        git(self.root, "add", "--all")
+        git(self.root, "-c", "user.name=test", "-c", "user.email=test@example.org", "commit", "-m", name)
+
+    def start(self, arguments, **scripts):
+        for name in "ran", "build", "a", "b", "c":
+            (self.control / name).write_text(scripts.get(name, ""))
+        return subprocess.Popen([sys.executable, self.root / "tests/long", *arguments.split()], text=True,
+                                env=os.environ | {"CONTROL": str(self.control)},
+                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+
+    def expect(self, arguments, status, ran, **scripts):
+        process = self.start(arguments, **scripts)
+        output = process.communicate()[0]
+        self.assertNotIn("Traceback", output)
+        self.assertEqual((process.returncode, (self.control / "ran").read_text().split()),
+                         (status, ran.split()), output)
+
+    def page(self):
+        return (self.root / PAGE).read_text()
+
+    def test_resumes_after_the_time_limit(self):
+        self.expect("gate --minutes 500", 1, "build a c")
+        self.assertIn("| `b` | Not started |", self.page())
+        self.commit(PAGE, "A note.\n")
+        self.expect("gate", 0, "b")
+        page = self.page()
+        self.assertTrue(page.endswith("## Notes\nA note.\n"))
+        self.expect("gate", 0, "")
+        self.assertEqual(self.page(), page)
+
+    def test_kill_ends_the_suite_and_a_new_machine_resumes(self):
+        os.mkfifo(self.control / "fifo")
+        with self.start("gate", c='exec tail -f /dev/null 3>"$CONTROL/fifo"') as process:
+            self.addCleanup(process.kill)
+            with (self.control / "fifo").open() as fifo:
+                second = self.start("gate").communicate()[0]
+                process.kill()
+                fifo.read()
+        self.assertIn("already running", second)
+        self.assertIn("| `c` | Running or interrupted |", self.page())
+        shutil.rmtree(self.root / "build-gate")
+        self.expect("gate", 0, "build c")
+
+    def test_failure_stays_until_a_fix_passes_with_the_same_seed(self):
+        self.expect("gate", 1, "build a b c rest", c='part false; echo rest >>"$CONTROL/ran"')
+        failure = parse(self.page())[-1]
+        self.assertEqual(failure.result, "Failed")
+        self.expect("gate", 1, "")
+        self.commit("fix.cc")
+        self.expect("gate", 0, "build c a b", c=f"[ $VXS_SEED = {failure.seed} ]")
+        self.assertEqual(parse(self.page().partition("## Earlier failures")[2]), [failure])
+
+    def test_skip_is_a_failure_and_blocks_dependent_suites(self):
+        self.expect("gate", 1, "build a c", a="echo 'SKIP: missing package: etcd'")
+        self.assertIn("2 passed, 0 passed on older code, 1 failed, 1 not run", self.page())
+
+    def test_only_code_makes_results_older(self):
+        self.expect("gate", 0, "build a b c")
+        self.commit("README.md")
+        self.expect("gate", 0, "")
+        self.commit("tests/fix.cc")
+        self.expect("gate --keep-older", 0, "")
+        self.assertEqual(self.page().count("Passed, on older tests"), 4)
+        self.commit("fix.cc")
+        self.expect("gate c", 1, "build c", c="[ -e fix.cc ]")
+        self.assertEqual(self.page().count("Passed, on older code"), 2)
+        (self.root / "fix.cc").write_text("uncommitted")
+        self.expect("gate", 1, "")
+
+    def test_documents_that_a_suite_writes_reach_the_working_tree(self):
+        self.commit("README.md")
+        self.expect("gate", 0, "build a b c", a="echo figures >README.md", b="git diff --exit-code")
+        self.assertEqual((self.root / "README.md").read_text(), "figures\n")
+
+    def test_suites_run_outside_the_gate(self):
+        self.expect("build b", 0, "build a b")
+        self.expect("b", 1, "a", a="false")
+        self.expect("a --minutes 3 --seed 7", 0, "a", a="[ $size.$VXS_SEED = 3000.7 ]")
+        self.assertFalse((self.root / PAGE).exists())
+
+
+if __name__ == "__main__":
+    unittest.main()
