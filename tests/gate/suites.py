@@ -56,7 +56,7 @@ SUITES = [
              tests/system/packages/binaries "$build" build-package/vxenstored_*.deb"""),
     Suite("pool", "platform", 20, BOTH, "Create a pool of emulated Xen hosts, and start a VM",
           on_pool(POOL_START), needs=("package",), locks="hosts-12"),
-    Suite("pool-faults", "platform", 22, BOTH, "In that pool, migrate a VM, and lose hosts and the quorum",
+    Suite("pool-faults", "platform", 24, BOTH, "In that pool, migrate a VM, and lose hosts and the quorum",
           on_pool(["--resume", *POOL_REST]), needs=("pool",), locks="hosts-12"),
     Suite("pool-storage", "platform", 20, BOTH, "In that pool, test the HA store, LVM, a save and a post-mortem",
           on_pool(["--resume", *POOL_STORAGE]), needs=("pool",), locks="hosts-12"),
@@ -107,8 +107,8 @@ SUITES = [
     Suite("xen-trixie", "platform", 12, ONE, "Run all scenarios on Xen 4.20; a Xenstore domain; a PVH dom0",
           """trixie='tests/system/packages/on_debian trixie'
              $trixie tools/quickstart
-             for option in '' --xenstore-domain --pvh-dom0; do
-               part $trixie tests/system/xen/run $option
+             for variant in '' --xenstore-domain pvh-dom0; do
+               part $trixie tests/system/xen/run $variant
              done"""),
     Suite("xen-arm64", "platform", 8, ONE, "Run the scenarios and a dom0less guest on Xen for arm64",
           "tests/system/xen/run --arch arm64", needs=("arm64",)),
@@ -175,7 +175,7 @@ SUITES = [
                sized size $etcd replication_system_test --gtest_filter='HaStore.*Faults'
                sized 'size * 20 / 3' $etcd replication_system_test --gtest_filter='DiskLockRace.*'
              done""", 150, locks="etcd-3.5"),
-    Suite("procedures", "soak", 12, WAITS, "Run {} random orders of a pool's procedures, on etcd 3.4 and 3.5",
+    Suite("procedures", "soak", 24, WAITS, "Run {} random orders of a pool's procedures, on etcd 3.4 and 3.5",
           """for etcd in '' tests/system/etcd/with-etcd-3.5; do
                part $etcd /usr/bin/python3 tests/system/etcd/procedures_test.py --seed $VXS_SEED --runs $size
              done""", 2, locks="etcd-3.5"),
@@ -203,6 +203,6 @@ SUITES = [
           "sized size vxs_integration_test --gtest_filter='QueryLatencyTest.*'", 1_000_000),
     Suite("web-ui", "perf", 6, ALONE, "Measure the latency and resource usage of the web UI on {} changes",
           "sized size tests/system/web/run performance", 1_000_000),
-    Suite("copies", "perf", 10, ALONE, "Measure the lag and the cost of the histories' copies with {} hosts",
-          "/usr/bin/python3 tests/system/etcd/measure_copies.py $size", 64),
+    Suite("copies", "perf", 10, ALONE, "Measure the lag and the cost of the histories' copies with 3 and {} hosts",
+          "/usr/bin/python3 tests/system/etcd/measure_copies.py 3 $size", 64),
 ]

@@ -26,6 +26,8 @@ XEN_ARGUMENTS = [
     "spec-ctrl=no",
     "xsave=0",
 ]
+# QEMU emulates AMD SVM, but no IOMMU here. It can report an intercepted RDTSCP as RDTSC.
+PVH_DOM0_ARGUMENTS = ["dom0=pvh", "bootscrub=0", "dom0-iommu=none", "cpuid=no-rdtscp"]
 KERNEL_ARGUMENTS = ["console=hvc0", "quiet", "loglevel=4", "mitigations=off", "nokaslr"]
 # Derives the emulated clock from the number of executed instructions (2 ns each).
 COUNT_INSTRUCTIONS = ["-icount", "shift=1", "-rtc", "clock=vm"]
@@ -44,14 +46,15 @@ class Outcome:
     lines: list
 
 
-def command(boot, image):
+def command(boot, image, pvh_dom0):
+    xen = " ".join(XEN_ARGUMENTS + (PVH_DOM0_ARGUMENTS if pvh_dom0 else []))
     kernel = " ".join([str(boot["dom0"]), "rdinit=/init", *KERNEL_ARGUMENTS])
     return [
         "qemu-system-x86_64",
         *("-accel", "tcg", "-machine", "pc", "-cpu", CPU_MODEL, "-smp", "1"),
         *("-m", str(MEMORY_MB), "-display", "none", "-net", "none", "-monitor", "none"),
         *("-no-reboot", "-serial", "stdio"),
-        *("-kernel", str(boot["xen"]), "-append", " ".join(XEN_ARGUMENTS)),
+        *("-kernel", str(boot["xen"]), "-append", xen),
         *("-initrd", f"{kernel},{image}"),
     ]
 
