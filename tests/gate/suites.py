@@ -66,20 +66,20 @@ SUITES = [
     Suite("bookworm", "platform", 8, BOTH,
           "Run both README commands on a new Debian 12, with a container's privileges",
           "tests/system/packages/on_debian --new --ccache --as container bookworm"),
-    Suite("old-release", "platform", 5, BOTH, "Build 0.3.0 from the Git history",
+    Suite("old-release", "platform", 6, BOTH, "Build 0.3.0 from the Git history",
           """old=${VXS_OLD_BUILD_DIR:-$(tests/integration/daemon/update/releases/build-old "$build")}
              echo "$old" >"$build/long/old-release"
           """),
     Suite("asan", "platform", 28, BOTH, "Run all tests that support ASan and UBSan", "sanitize asan sanitize"),
     Suite("tsan", "platform", 7, BOTH, "Run all tests that support TSan", "sanitize tsan threads"),
-    Suite("tidy", "platform", 20, BOTH, "Run clang-tidy on every product source", "tools/dev/lint --all"),
+    Suite("tidy", "platform", 10, BOTH, "Run clang-tidy on every product source", "tools/dev/lint --all"),
     Suite("release", "platform", 22, BOTH, "Check that the packages are reproducible; build them with rpmbuild",
           'tests/system/packages/release "$build"'),
     Suite("arm64", "platform", 10, BOTH, "Cross-compile, and run the core unit tests under qemu-user",
           "tests/system/packages/arm64"),
     Suite("testing", "platform", 17, BOTH, "Run both README commands on a new Debian testing, as an ordinary user",
           "tests/system/packages/on_debian --new --as user testing"),
-    Suite("dev", "platform", 20, BOTH, "Check the syntax of each file separately, to find missing includes",
+    Suite("dev", "platform", 24, BOTH, "Check the syntax of each file separately, to find missing includes",
           "tools/dev/check-sources syntax"),
     Suite("host-13", "platform", 40, ONE, "Test the package on an emulated Debian 13 Xen host",
           "on_hosts 13 run", needs=("package-13",)),
@@ -104,12 +104,13 @@ SUITES = [
              part tests/system/xen/run --build "$build"
              part tests/system/xen/run "${static[@]}" guest kill9 history swap
              part tests/system/xen/run "${static[@]}" --xenstore-domain"""),
-    Suite("xen-trixie", "platform", 12, ONE, "Run all scenarios on Xen 4.20; a Xenstore domain; a PVH dom0",
+    Suite("xen-trixie", "platform", 15, ONE, "Run all scenarios on Xen 4.20; a Xenstore domain; a PVH dom0",
           """trixie='tests/system/packages/on_debian trixie'
              $trixie tools/quickstart
-             for variant in '' --xenstore-domain pvh-dom0; do
-               part $trixie tests/system/xen/run $variant
-             done"""),
+             part $trixie tests/system/xen/run
+             part $trixie tests/system/xen/run --xenstore-domain
+             $trixie tests/system/xen/run pvh-dom0 --save-images build-pvh
+             tests/system/xen/run pvh-dom0 --images build-pvh"""),
     Suite("xen-arm64", "platform", 8, ONE, "Run the scenarios and a dom0less guest on Xen for arm64",
           "tests/system/xen/run --arch arm64", needs=("arm64",)),
     Suite("xl-pairs", "platform", 12, ONE, "Race pairs of xl commands on Xen, and compare all three daemons",
