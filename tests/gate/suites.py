@@ -182,7 +182,7 @@ SUITES = [
              done""", 2, locks="etcd-3.5"),
     Suite("packages", "soak", 3, ONE, "Run {} random package lifecycles, and test the RPM",
           'sized size tests/system/packages/lifecycle "$build"', 10),
-    Suite("fuzz", "soak", 7, BOTH, "Run each fuzzer for {} s", "tests/fuzz/run --seconds $size", 40),
+    Suite("fuzz", "soak", 9, BOTH, "Run each fuzzer for {} s", "tests/fuzz/run --seconds $size", 40),
 
     Suite("footprint", "perf", 15, ONE,
           "Check memory during {} requests and in 128 MiB, and the history's size limits",
