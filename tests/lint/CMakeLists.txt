@@ -41,5 +41,5 @@ vxs_add_test(quickstart_setup
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/quickstart_setup_test.py)
 
 # The release gate resumes, reports failures and fits into eight hours.
-vxs_add_test(gate COMMAND env PYTHONPATH=${PROJECT_SOURCE_DIR}/tests/gate GIT_CONFIG_GLOBAL=/dev/null
+vxs_add_test(gate COMMAND env PYTHONPATH=${PROJECT_SOURCE_DIR}/tests/gate
   /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/gate_test.py)

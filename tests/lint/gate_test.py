@@ -157,4 +157,7 @@ class Command(unittest.TestCase):
 
 
 if __name__ == "__main__":
+    # Git's background maintenance would race with the removal of the repositories.
+    os.environ.update(GIT_CONFIG_GLOBAL=os.devnull, GIT_CONFIG_COUNT="1",
+                      GIT_CONFIG_KEY_0="maintenance.auto", GIT_CONFIG_VALUE_0="false")
     unittest.main()

@@ -124,7 +124,7 @@ class ScenarioTest(unittest.TestCase):
         scripts = [script.stem for script in (HERE / "dom0/scenarios").glob("*.sh")]
         domain = run["store_domain"]
         domain_only = [name for name in domain.FULL if name.startswith(domain.PREFIX)]
-        listed = ["dom0", *run["FULL"], *run["MEASUREMENTS"], domain.START, *domain_only]
+        listed = ["dom0", *run["FULL"], *run["MEASUREMENTS"], run["PVH_DOM0"], domain.START, *domain_only]
         self.assertCountEqual(listed, scripts)
         self.assertEqual(run["CI"], [name for name in run["FULL"] if name in run["CI"]])
 
