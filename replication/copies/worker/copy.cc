@@ -448,7 +448,7 @@ Result<bool> Copy::compact(Deadline deadline) {
   compactor_->set_size_limit(own_allowance());
   for (;;) {
     const std::size_t packs = compactor_->packs().size();
-    const auto has_worked = compactor_->step();
+    auto has_worked = compactor_->step();
     if (!has_worked && has_worked.error().kind != Error::Kind::kDamaged) return has_worked;
     if (!has_worked) VXS_TRY(verify_all());
     if (has_worked == false) return true;
