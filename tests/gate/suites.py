@@ -88,6 +88,7 @@ SUITES = [
           """use_old_release
              part upgrade_test
              part python3 tests/integration/daemon/update/releases/blocked_update_test.py
+             part python3 tests/integration/daemon/update/releases/downgrade_test.py
              part python3 tests/integration/year/year_test.py --upgrade-from "$VXS_OLD_BUILD_DIR"
              part /usr/bin/python3 tests/system/etcd/pool_upgrade_test.py
              part /usr/bin/python3 tests/system/etcd/ha_history_test.py -k upgrade""", needs=("old-release",)),
