@@ -72,7 +72,7 @@ SUITES = [
           """),
     Suite("asan", "platform", 28, BOTH, "Run all tests that support ASan and UBSan", "sanitize asan sanitize"),
     Suite("tsan", "platform", 7, BOTH, "Run all tests that support TSan", "sanitize tsan threads"),
-    Suite("tidy", "platform", 10, BOTH, "Run clang-tidy on every product source", "tools/dev/lint --all"),
+    Suite("tidy", "platform", 7, BOTH, "Run clang-tidy on every product source", "tools/dev/lint --all"),
     Suite("release", "platform", 22, BOTH, "Check that the packages are reproducible; build them with rpmbuild",
           'tests/system/packages/release "$build"'),
     Suite("arm64", "platform", 10, BOTH, "Cross-compile, and run the core unit tests under qemu-user",
