@@ -45,7 +45,7 @@ endforeach()
 
 # The copies of the hosts' histories.
 foreach(case dead_host absent_holder reinstallation size_limit full_disk membership hung_transfer
-             cut_off_from_etcd max_age memory faults)
+             cut_off_from_etcd max_age memory faults only_a_host_needs_a_daemon)
   vxs_add_test(pool_copies_${case}
     COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_copies_test.py Copies.test_${case}
     RUNS simulated_host vxenstored-copy vxenstored-replicate)
