@@ -88,7 +88,7 @@ void check_etcd(const EtcdHealth& etcd, client::PoolStatus& status) {
   }
   if (!etcd.alarms_error.empty()) {
     status.add_failed_check("etcd's alarms", etcd.alarms_error,
-                            "When etcd has a quorum, run 'etcdctl alarm list' as its root user.");
+                            "Repeat 'vxs pool status' when etcd has a quorum.");
   }
   if (!etcd.endpoint_conflict.empty()) {
     status.add("etcd-endpoint-conflict",
