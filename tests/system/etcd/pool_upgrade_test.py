@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Upgrades a pool of 0.3.0 one host at a time, as docs/how-to/pool.md describes.
+"""Upgrades a pool of 0.3.0 one host at a time, as docs/how-to/pool.md describes, and downgrades it.
 
 VXS_OLD_BUILD_DIR is a build of 0.3.0, whose programs age the stores and create the pool.
 `tests/long upgrade` runs this test.
@@ -124,16 +124,27 @@ class RollingUpgrade(unittest.TestCase):
                 stop.set()
             worker.result()
 
-    def upgrade(self, host):
+    def live_update(self, host, build):
         with connect(host, "/run/xenstored/socket") as client:
-            client.call(Type.CONTROL, "live-update", "-f", BUILD / "daemon/vxenstored")
+            client.call(Type.CONTROL, "live-update", "-f", build / "daemon/vxenstored")
             self.assertEqual(client.call(Type.CONTROL, "live-update", "-s"), "OK")
         host.wait_for("readlink /proc/$(vxs status --json | grep -Po '\"pid\":\\K\\d+' | head -1)/exe",
-                      f"^{re.escape(str(BUILD.resolve()))}/daemon/")
+                      f"^{re.escape(str(build.resolve()))}/daemon/")
+
+    def upgrade(self, host):
+        self.live_update(host, BUILD)
         host.check("systemctl try-restart vxenstored-etcd vxenstored-replicate vxenstored-ha")
         for key in ("journal", "budget", "vm-keys"):
             host.wait_for("cat /run/vxenstored-replicate.log", f"warning: .*'replication.{key}' has been removed")
         host.wait_for("vxs pool status", r"^3 of 4 hosts up, 3 of 3 etcd")
+
+    def downgrade(self, host):
+        """Follows docs/how-to/upgrade.md."""
+        install(host, OLD_BUILD, OLD_SOURCE)
+        self.live_update(host, OLD_BUILD)
+        host.check("systemctl try-restart vxenstored-etcd vxenstored-replicate vxenstored-ha")
+        host.wait_for("vxs pool status", r"^3 of 4 hosts up, 3 of 3 etcd")
+        host.check("rm -r /var/lib/vxenstored-copies")
 
     def check_pool(self, hosts):
         """Every host respects the others' locks, can lead the HA store, and can use every leader."""
@@ -189,6 +200,31 @@ class RollingUpgrade(unittest.TestCase):
         self.assertRegex(b.check("vxs --host host-a log /vm/x"), rf"(?s)\A(?!.*{SECRET}).*vncpasswd")
         self.make_leader(b)
         self.assertEqual(c.check(f"{HA_SOCKET} xenstore-read /first"), "old\n")
+
+    def test_downgrade_keeps_locks_and_ha_store(self):
+        *hosts, dead = self.hosts
+        a, b, c = hosts
+        dead.power_off()
+        for number, host in enumerate(hosts, 1):
+            install(host, BUILD, SOURCE)
+            self.upgrade(host)
+            host.check(f"{lock(number)}; systemctl enable --now vxenstored-ha")
+        a.check("vxs pool copies --enable")
+        b.wait_for("vxs --host host-a read /name", "^host-a$")
+        self.check_pool(hosts)
+        a.check(f"vxs pool add {b.name} {b.address}; scp host-b.join host-b:")
+
+        for host, client in (a, b), (b, a), (c, b):
+            with self.load_from(client):
+                self.downgrade(host)
+        self.check_pool(hosts)
+        c.wait_for("vxs --repository /var/lib/vxenstored-ha/history.git ls /written", self.written[-1])
+        b.refuses("vxs pool join host-b.join", "unsupported format 'vxs-pool-join-2'")
+        a.check(f"rm host-b.join; vxs pool add {b.name} {b.address}; scp host-b.join host-b:")
+        b.check("vxs pool join host-b.join")
+        a.refuses(lock(2), "in use by vm2 .*on host-b")
+        # The setting `journal`, which the new version ignored, applies again.
+        a.wait_for("vxs pool open host-b -- xenstore-read /vm/x/vncpasswd", SECRET)
 
 
 if __name__ == "__main__":
