@@ -32,7 +32,7 @@ using namespace std::chrono_literals;
 // The limits. Give the reason for an increase in the commit message.
 constexpr double kMaxKibPerVm = 40;
 constexpr double kMaxSmallJournalMib = 2;
-constexpr double kMaxHistoryKibAfterBurst = 512;
+constexpr double kMaxHistoryKibAfterBurst = 300;
 constexpr double kMaxIdleWakeUpsPerSecond = 0.5;
 constexpr double kMaxGrowthUnderChurn = 1.1;
 
