@@ -14,6 +14,7 @@ import os
 import random
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -114,7 +115,7 @@ class SimulatedPool(contextlib.ExitStack):
     def __init__(self):
         super().__init__()
         self.hosts, self.etcd = {}, None
-        self.network = f"127.{random.SystemRandom().randrange(1, 255)}.{random.SystemRandom().randrange(255)}"
+        self.network = self._reserve_network()
         self.url = f"https://{self.network}.254:12379"
         self.dir = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="vxs-pool-")))
         self._certificate("ca")
@@ -129,6 +130,16 @@ class SimulatedPool(contextlib.ExitStack):
             with contextlib.suppress(OSError):
                 print(f"--- {name}\n{host.log()[-3000:]}", file=sys.stderr)
         return super().__exit__(kind, *exception)
+
+    def _reserve_network(self):
+        """Concurrent tests share the loopback interface."""
+        reservation = self.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        for _ in range(100):
+            network = f"127.{random.SystemRandom().randrange(1, 255)}.{random.SystemRandom().randrange(255)}"
+            with contextlib.suppress(OSError):
+                reservation.bind(f"\0vxs-test-network-{network}")
+                return network
+        raise RuntimeError("cannot reserve a network")
 
     def _certificate(self, name, *options):
         run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", 3650,
@@ -153,7 +164,9 @@ class SimulatedPool(contextlib.ExitStack):
                  files["cert"], "--key-file", files["key"], "--enable-grpc-gateway=false", "--unsafe-no-fsync",
                  "--quota-backend-bytes", str(256 << 20), "--auto-compaction-retention=5m"],
                 env=ENVIRONMENT | {"ETCD_UNSUPPORTED_ARCH": "arm64"}, stdout=log, stderr=log)
-        wait_until(lambda: self.etcdctl("get", "/", check=False).returncode == 0, "etcd serves")
+        wait_until(lambda: self.etcd.poll() is not None or self.etcdctl("get", "/", check=False).returncode == 0,
+                   "etcd serves")
+        assert self.etcd.poll() is None, (self.etcd.returncode, (self.dir / "log").read_text()[-3000:])
 
     def stop_etcd(self):
         if self.etcd:
