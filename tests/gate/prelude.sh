@@ -8,6 +8,7 @@ set -euo pipefail
 . tools/dev/build.sh
 
 build=$VXS_BUILD_DIR
+mkdir -p "$build/long"
 size=${VXS_SIZE:-}
 unset VXS_SIZE # each program has its own unit
 PATH=$build/tests/bin:$PATH
