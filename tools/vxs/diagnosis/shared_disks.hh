@@ -4,6 +4,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "store/base/result.hh"
@@ -25,13 +26,20 @@ class SharedDiskFinder {
   struct Disk {
     DomId domid = 0;
     std::string id;
-    std::string image, device_number;  ///< Empty if unknown.
+    bool is_blkback = false;
+    store::ObjectId backend, settings;  ///< The trees of its backend and of its trusted settings.
+    std::string image, device_number;   ///< Empty if unknown.
   };
 
-  /// Returns "" if the node is missing, or the history lacks part of its value.
-  [[nodiscard]] Result<std::string> read(const std::string& path) const;
-  [[nodiscard]] Result<std::optional<Disk>> writable_disk(const std::string& backend) const;
-  [[nodiscard]] Result<std::vector<Disk>> writable_disks(DomId host) const;
+  /// Reads `path` below the tree `directory`. Returns "" if the node is missing, or the history
+  /// lacks part of its value.
+  [[nodiscard]] Result<std::string> read(const store::ObjectId& directory,
+                                         std::string_view path) const;
+  [[nodiscard]] Result<std::optional<Disk>> read_disk(const std::string& path,
+                                                      const store::ObjectId& backend) const;
+  /// Visits every disk of the host, so it reads only the nodes that identify an image.
+  [[nodiscard]] Result<std::vector<Disk>> read_disks(DomId host) const;
+  [[nodiscard]] Result<bool> is_writable(const Disk& disk) const;
   [[nodiscard]] Result<bool> can_write(DomId domid) const;
 
   store::reader::TreeView tree_;
