@@ -222,8 +222,8 @@ class Scenarios {
   }
 
   void recorded(const std::string& prefix, Sockets sockets) {
-    Contenders contenders = all_servers();
     for (const unsigned count : kRecordedDomains) {
+      Contenders contenders = all_servers();
       const std::string scenario = prefix + std::to_string(count);
       set_up(contenders, [&](Host& host) {
         while (host.guests().size() < scaled(count)) add_vm(host, sockets);
@@ -389,13 +389,19 @@ class Scenarios {
     }
   }
 
-  // Each start and each stop includes its own publication of the history.
+  // Each start and each stop includes its own publication of the history, and every 24th
+  // publication also merges the packs. One unmeasured publication separates the two halves, so that
+  // one merge follows a start and the other a stop.
   void start_and_stop_vms(const std::string& scenario, Contenders& contenders) {
-    const unsigned rounds = settings_.quick ? 1 : 6;
+    const unsigned rounds = settings_.quick ? 2 : 24;
     std::map<std::string, double> start_us, stop_us;
     for (Contender& contender : contenders) contender.lap();
     for (unsigned round = 0; round < rounds; ++round) {
       for (Contender& contender : contenders) {
+        if (round == rounds / 2) {
+          contender.host.stop_vm(contender.host.start_vm());
+          contender.lap();
+        }
         const SharedCpu shared(contender.host.server());
         const std::uint32_t domid = contender.host.start_vm();
         start_us[contender.name] += contender.lap().all_us;
