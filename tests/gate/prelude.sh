@@ -16,6 +16,8 @@ export PYTHONPATH=$PWD/tests/support PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=
 
 failed=0
 trap '[ $failed = 0 ] || exit 1' EXIT
+# With a trap, the shell waits for its command, so that timeout kills one that ignores the signal.
+trap 'exit 143' TERM
 
 # part [VARIABLE=VALUE...] COMMAND...: runs an independent part of a suite. If it fails, the suite
 # fails, but the other parts still run.

@@ -35,7 +35,7 @@ class Run:
         # timeout forwards SIGTERM to its process group.
         with self.log.open("wb") as output:
             self.process = subprocess.Popen(
-                ["setpriv", "--pdeathsig", "TERM", "timeout", "--kill-after=1m", f"{limit}m",
+                ["setpriv", "--pdeathsig", "TERM", "timeout", "--kill-after=15s", f"{limit}m",
                  "bash", "-c", PRELUDE + suite.script],
                 cwd=source, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
 

@@ -107,7 +107,9 @@ class Command(unittest.TestCase):
 
     def test_kill_ends_the_suite_and_a_new_machine_resumes(self):
         os.mkfifo(self.control / "fifo")
-        with self.start("gate", c='exec tail -f /dev/null 3>"$CONTROL/fifo"') as process:
+        # Like unshare, the command ignores SIGTERM.
+        script = 'env --ignore-signal=TERM tail -f /dev/null 3>"$CONTROL/fifo"; true'
+        with self.start("gate", c=script) as process:
             self.addCleanup(process.kill)
             with (self.control / "fifo").open() as fifo:
                 second = self.start("gate").communicate()[0]
