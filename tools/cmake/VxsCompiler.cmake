@@ -5,10 +5,16 @@ add_compile_options(-ffunction-sections -fdata-sections)
 add_link_options(LINKER:--gc-sections LINKER:--as-needed)
 
 find_program(VXS_CCACHE ccache)
-if(VXS_CCACHE AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
-  # ccache needs these settings to cache files that use a precompiled header.
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_SLOPPINESS=pch_defines,time_macros ${VXS_CCACHE})
-  add_compile_options("$<$<COMPILE_LANG_AND_ID:CXX,Clang>:SHELL:-Xclang -fno-pch-timestamp>")
+if(NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
+  # Huge pages make the compilers a tenth faster.
+  set(CMAKE_CXX_COMPILER_LAUNCHER env GLIBC_TUNABLES=glibc.malloc.hugetlb=1)
+  if(VXS_CCACHE)
+    # In depend mode, a cache miss costs no additional run of the preprocessor. ccache needs the
+    # other settings to cache files that use a precompiled header.
+    list(APPEND CMAKE_CXX_COMPILER_LAUNCHER
+      CCACHE_DEPEND=1 CCACHE_SLOPPINESS=pch_defines,time_macros ${VXS_CCACHE})
+    add_compile_options("$<$<COMPILE_LANG_AND_ID:CXX,Clang>:SHELL:-Xclang -fno-pch-timestamp>")
+  endif()
 endif()
 
 if(VXS_SANITIZE STREQUAL "address")

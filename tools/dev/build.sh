@@ -58,9 +58,5 @@ compile() {
   limit=$(grep -sx '[0-9]*' /sys/fs/cgroup/memory.max) || limit=$memory # of a container
   jobs=$((((limit < memory ? limit : memory) + 2 ** 29) / 2 ** 31))
   jobs=$((jobs < 1 ? 1 : jobs < $(nproc) ? jobs : $(nproc)))
-  # Huge pages make the compilers a tenth faster. In depend mode, a cache miss costs ccache no
-  # additional run of the preprocessor.
-  GLIBC_TUNABLES=${GLIBC_TUNABLES-glibc.malloc.hugetlb=1} CCACHE_DEPEND=1 \
-    cmake --build --preset "$1" --parallel "${CMAKE_BUILD_PARALLEL_LEVEL:-$jobs}" \
-    ${2:+--target "${@:2}"}
+  cmake --build --preset "$1" --parallel "${CMAKE_BUILD_PARALLEL_LEVEL:-$jobs}" ${2:+--target "${@:2}"}
 }
