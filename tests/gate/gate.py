@@ -16,23 +16,19 @@ PAGE = "docs/internals/release-tests.md"
 NOT_DOCUMENTS = (":!*.md", ":!docs/man", ":!docs/pictures")
 
 
-def needs(suite):
-    return {"build", *suite.needs} - {suite.name}
-
-
 def with_needs(suites, names, ready):
     """Returns the named suites and those that they need, unless these are in `ready`, in order."""
     names = set(names)
     for suite in reversed(suites):
         if suite.name in names:
-            names |= needs(suite) - ready
+            names |= set(suite.needs) - ready
     return [suite for suite in suites if suite.name in names]
 
 
 def next_suite(pending, running, ready, minutes=math.inf):
     """Returns the first suite that can start now and is expected to end in time, or None."""
     for suite in pending:
-        if (needs(suite) <= ready and suite.minutes <= minutes
+        if (ready.issuperset(suite.needs) and suite.minutes <= minutes
                 and suite.cpus + sum(other.cpus for other in running) <= ALONE
                 and not any(suite.locks and suite.locks == other.locks for other in running)):
             return suite
@@ -163,6 +159,6 @@ class Gate:
             if self._finish(run):
                 ready.add(run.suite.name)
         for suite in pending:
-            report(f"{suite.name}: not started; needs {', '.join(sorted(needs(suite) - ready)) or 'more time'}")
+            report(f"{suite.name}: not started; needs {', '.join(sorted(set(suite.needs) - ready)) or 'more time'}")
         report(self._page.summary())
         return not pending and all(self._has_passed(suite.name, keep_older) for suite in self._suites)

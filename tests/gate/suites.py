@@ -18,7 +18,7 @@ class Suite:
     description: str  # {} is the size
     script: str  # bash; runs in the source directory, after prelude.sh
     size: int = 0  # 0 if the suite has no size
-    needs: tuple = ()  # the suites whose files it uses, apart from `build`
+    needs: tuple = ("build",)  # the suites whose files it uses; their needs are implied
     locks: str = ""  # names a directory that only one suite can use at a time
 
 
@@ -33,23 +33,23 @@ POOL_REST = sorted({path.stem for path in (ROOT / "tests/system/host/pool-scenar
 
 SUITES = [
     # It installs the packages of all suites, because concurrent runs of apt fail.
-    Suite("build", "platform", 14, BOTH, "Install the tools; build all programs and tests",
+    Suite("tools", "platform", 2, BOTH, "Install the compilers, emulators and other tools",
           """for list in {build,check,analysis,replication,web,xen,host,arm64_xen}_packages \
                {static,package,rpm,release}_packages; do
                list+='[@]'
                wanted+=("${!list}")
              done
              install_missing "${wanted[@]}" systemd-container iproute2 podman runc
-             tools/dev/promtool --download
-             configure release -DVXS_STATIC=ON
-             compile release"""),
+             tools/dev/promtool --download""", needs=()),
+    Suite("build", "platform", 12, BOTH, "Build all programs and tests",
+          "configure release -DVXS_STATIC=ON; compile release", needs=("tools",)),
 
     # The suites that 0.3.0 skipped, and their builds.
     Suite("trixie", "platform", 17, BOTH, "Run both README commands on a new Debian 13, as root",
-          "tests/system/packages/on_debian --new --as root trixie"),
+          "tests/system/packages/on_debian --new --ccache --as root trixie", needs=("tools",)),
     Suite("package-13", "platform", 8, BOTH, "Build the packages on Debian 13",
-          """tests/system/packages/on_debian trixie tools/package deb --output build-package/trixie
-             keep_packages 13 build-package/trixie"""),
+          """tests/system/packages/on_debian --ccache trixie tools/package deb --output build-package/trixie
+             keep_packages 13 build-package/trixie""", needs=("tools",)),
     Suite("package", "platform", 8, BOTH, "Build the packages on Debian 12, and test their programs",
           """tools/package deb
              keep_packages 12 build-package
@@ -70,19 +70,22 @@ SUITES = [
           """old=${VXS_OLD_BUILD_DIR:-$(tests/integration/daemon/update/releases/build-old "$build")}
              echo "$old" >"$build/long/old-release"
           """),
-    Suite("asan", "platform", 28, BOTH, "Run all tests that support ASan and UBSan", "sanitize asan sanitize"),
-    Suite("tsan", "platform", 7, BOTH, "Run all tests that support TSan", "sanitize tsan threads"),
-    Suite("tidy", "platform", 7, BOTH, "Run clang-tidy on every product source", "tools/dev/lint --all"),
+    Suite("asan", "platform", 28, BOTH, "Run all tests that support ASan and UBSan",
+          "sanitize asan sanitize", needs=("tools",)),
+    Suite("tsan", "platform", 7, BOTH, "Run all tests that support TSan",
+          "sanitize tsan threads", needs=("tools",)),
+    Suite("tidy", "platform", 7, BOTH, "Run clang-tidy on every product source",
+          "tools/dev/lint --all", needs=("tools",)),
     Suite("release", "platform", 22, BOTH, "Check that the packages are reproducible; build them with rpmbuild",
           'tests/system/packages/release "$build"'),
     Suite("arm64", "platform", 10, BOTH, "Cross-compile, and run the core unit tests under qemu-user",
-          "tests/system/packages/arm64"),
+          "tests/system/packages/arm64", needs=("tools",)),
     Suite("testing", "platform", 17, BOTH, "Run both README commands on a new Debian testing, as an ordinary user",
-          "tests/system/packages/on_debian --new --as user testing"),
+          "tests/system/packages/on_debian --new --as user testing", needs=("tools",)),
     Suite("dev", "platform", 24, BOTH, "Check the syntax of each file separately, to find missing includes",
-          "tools/dev/check-sources syntax"),
+          "tools/dev/check-sources syntax", needs=("tools",)),
     Suite("host-13", "platform", 40, ONE, "Test the package on an emulated Debian 13 Xen host",
-          "on_hosts 13 run", needs=("package-13",)),
+          "on_hosts 13 run", needs=("build", "package-13")),
 
     Suite("upgrade", "platform", 5, ONE, "Upgrade stores and a pool from 0.3.0; return after failed updates",
           """use_old_release
@@ -106,18 +109,18 @@ SUITES = [
              part tests/system/xen/run "${static[@]}" guest kill9 history swap
              part tests/system/xen/run "${static[@]}" --xenstore-domain"""),
     Suite("xen-trixie", "platform", 15, ONE, "Run all scenarios on Xen 4.20; a Xenstore domain; a PVH dom0",
-          """trixie='tests/system/packages/on_debian trixie'
+          """trixie='tests/system/packages/on_debian --ccache trixie'
              $trixie tools/quickstart
              part $trixie tests/system/xen/run
              part $trixie tests/system/xen/run --xenstore-domain
              $trixie tests/system/xen/run pvh-dom0 --save-images build-pvh
-             tests/system/xen/run pvh-dom0 --images build-pvh"""),
+             tests/system/xen/run pvh-dom0 --images build-pvh""", needs=("tools",)),
     Suite("xen-arm64", "platform", 8, ONE, "Run the scenarios and a dom0less guest on Xen for arm64",
           "tests/system/xen/run --arch arm64", needs=("arm64",)),
     Suite("xl-pairs", "platform", 12, ONE, "Race pairs of xl commands on Xen, and compare all three daemons",
           'tests/system/xen/xl-pairs "$build"'),
     Suite("container", "platform", 7, BOTH, "Build the Containerfile with Podman, and query its web UI",
-          "tests/system/packages/container"),
+          "tests/system/packages/container", needs=("tools",)),
     Suite("units", "platform", 2, WAITS, "Start, exercise, kill and stop every unit under a real systemd",
           'tests/system/systemd/systemd_test "$build"'),
     Suite("pool-setup", "platform", 30, WAITS, "Follow the pool guide with failures and kills, on etcd 3.4",
@@ -183,7 +186,8 @@ SUITES = [
              done""", 2, locks="etcd-3.5"),
     Suite("packages", "soak", 3, ONE, "Run {} random package lifecycles, and test the RPM",
           'sized size tests/system/packages/lifecycle "$build"', 10),
-    Suite("fuzz", "soak", 9, BOTH, "Run each fuzzer for {} s", "tests/fuzz/run --seconds $size", 40),
+    Suite("fuzz", "soak", 9, BOTH, "Run each fuzzer for {} s",
+          "tests/fuzz/run --seconds $size", 40, needs=("tools",)),
 
     Suite("footprint", "perf", 15, ONE,
           "Check memory during {} requests and in 128 MiB, and the history's size limits",

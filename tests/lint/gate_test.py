@@ -10,7 +10,7 @@ import sys
 import tempfile
 import unittest
 
-from gate import PAGE, estimate, git, needs, next_suite
+from gate import PAGE, estimate, git, next_suite, with_needs
 from page import parse
 from suites import ALONE, ONE, ROOT, SUITES, WAITS, Suite
 
@@ -18,7 +18,8 @@ from suites import ALONE, ONE, ROOT, SUITES, WAITS, Suite
 TRIVIAL_SUITES = """
 def trivial(name, minutes, **options):
     return Suite(name, "soak", minutes, BOTH, "Test", f'echo {name} >>"$CONTROL/ran"; . "$CONTROL/{name}"', **options)
-SUITES = [trivial("build", 1), trivial("a", 1, size=1000), trivial("b", 1000, needs=("a",)), trivial("c", 1)]
+SUITES = [trivial("build", 1, needs=()), trivial("a", 1, size=1000), trivial("b", 1000, needs=("a",)),
+          trivial("c", 1)]
 """
 
 
@@ -31,7 +32,7 @@ class Plan(unittest.TestCase):
         earlier = set()
         for suite in SUITES:
             self.assertNotIn(suite.name, earlier)
-            self.assertLessEqual(needs(suite), earlier)
+            self.assertLessEqual(set(suite.needs), earlier)
             earlier.add(suite.name)
             subprocess.run(["bash", "-n", "-c", suite.script], check=True)
             for path in re.findall(r"(?<![\w/])(?:tests|tools)/[\w/.-]+", suite.script):
@@ -48,6 +49,11 @@ class Plan(unittest.TestCase):
             if (ROOT / name).is_file() and name != "CHANGELOG.md":
                 for cited in re.findall(rb"`tests/long((?: [a-z][\w.-]*)+)", (ROOT / name).read_bytes()):
                     self.assertEqual(set(cited.decode().split()) - known, set(), name)
+
+    def test_suites_that_use_the_build_need_it(self):
+        for suite in SUITES:
+            if re.search(r"\$build|_test\b|on_hosts", suite.script):
+                self.assertIn("build", [other.name for other in with_needs(SUITES, [suite.name], set())], suite.name)
 
     def test_only_compatible_suites_overlap(self):
         def overlap(*cpus, locks=""):
@@ -152,7 +158,9 @@ class Command(unittest.TestCase):
         self.assertEqual((self.root / "README.md").read_text(), "figures\n")
 
     def test_suites_run_outside_the_gate(self):
-        self.expect("build b", 0, "build a b")
+        self.expect("b", 2, "")
+        self.expect("build b", 1, "build", build="false")
+        self.expect("build b", 0, "build a b", build='touch "$build/CMakeCache.txt"')
         self.expect("b", 1, "a", a="false")
         self.expect("a --minutes 3 --seed 7", 0, "a", a="[ $size.$VXS_SEED = 3000.7 ]")
         self.assertFalse((self.root / PAGE).exists())
