@@ -10,7 +10,8 @@ import time
 from suites import ALONE
 
 PASSED = "Passed"
-MISSING = re.compile(rb"(SKIP: )?missing (privilege|package): ")
+# GoogleTest and unittest also succeed if their filter matches no test.
+SKIPPED = re.compile(rb"(SKIP: )?missing (privilege|package): |\[=+\] 0 tests from |Ran 0 tests ")
 PRELUDE = pathlib.Path(__file__).with_name("prelude.sh").read_text()
 
 
@@ -44,6 +45,6 @@ class Run:
         status = self.process.wait()
         result = {0: PASSED, 124: "Timed out"}.get(status, "Failed")
         with self.log.open("rb") as lines:
-            if result == PASSED and any(map(MISSING.match, lines)):
+            if result == PASSED and any(map(SKIPPED.match, lines)):
                 result = "Skipped tests"
         return result, (time.monotonic() - self._start) / 60

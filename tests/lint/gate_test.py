@@ -139,6 +139,11 @@ class Command(unittest.TestCase):
         self.expect("gate", 1, "build a c", a="echo 'SKIP: missing package: etcd'")
         self.assertIn("2 passed, 0 passed on older code, 1 failed, 1 not run", self.page())
 
+    def test_filter_without_a_match_is_a_failure(self):
+        self.expect("gate", 1, "build a c", a="echo '[==========] 0 tests from 0 test suites ran.'",
+                    c="python3 -m unittest -k nothing json || true")
+        self.assertEqual(self.page().count("Skipped tests"), 2)
+
     def test_only_code_makes_results_older(self):
         self.expect("gate", 0, "build a b c")
         self.commit("README.md")
