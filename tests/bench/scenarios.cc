@@ -248,8 +248,8 @@ class Scenarios {
     }
   }
 
-  // The history works in cycles of a minute. The first minute completes the work that the set-up
-  // has caused, and the second is measured.
+  // The first minute completes the work that the set-up has caused. The next four are measured,
+  // because their 24 publications include one merge of packs, whenever the last one was.
   void agents() {
     const unsigned guests = scaled(500);
     const std::chrono::milliseconds interval = settings_.quick ? 0ms : 60'000ms / guests;
@@ -260,9 +260,10 @@ class Scenarios {
     });
     for (const bool is_measured : {false, true}) {
       settings_.progress(is_measured ? "  measuring" : "  warming up");
+      const unsigned reports = guests * (is_measured ? 4 : 1);
       const auto start = Clock::now();
-      for (unsigned i = 0; i < guests; ++i) {
-        // The stride is a prime, so each guest reports once, but not next to its neighbours.
+      for (unsigned i = 0; i < reports; ++i) {
+        // The stride is a prime, so each guest reports once a minute, apart from its neighbours.
         for (Contender& contender : contenders)
           send_agent_report(contender.host, i * 37 % guests + 1);
         // Delay: paces the load.
@@ -270,7 +271,7 @@ class Scenarios {
       }
       for (Contender& contender : contenders) {
         const CpuTime cpu = contender.lap();
-        if (is_measured) record("agents", contender, "cpu-us", cpu.all_us / guests);
+        if (is_measured) record("agents", contender, "cpu-us", cpu.all_us / reports);
       }
     }
   }
