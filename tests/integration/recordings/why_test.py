@@ -136,6 +136,10 @@ class RecordingsTest(unittest.TestCase):
         self.load(RECORDINGS / "vxenstored/libvirt.fast-export.xz")
         self.assertIn("vif1: connected, then detached", self.why("vm100")["text"])
 
+    def test_removal_of_the_console_is_not_cited_as_that_of_another_device(self):
+        self.load(RECORDINGS / "vxenstored/sample.fast-export.xz")
+        self.assertRegex(self.why("vm05")["text"], r"InitWait .*\n.* domain +teardown ")
+
     def test_script_is_not_blamed_for_the_death_of_xenopsd(self):
         self.load(RECORDINGS / "vxenstored/xenopsd.fast-export.xz")
         self.assertNotIn("xvda", [finding["device"] for finding in self.why("nobr")["findings"]])

@@ -186,9 +186,13 @@ class DeviceRules {
   void add_evidence(Finding& finding) const {
     finding.evidence.assign(steps_.begin(), steps_.end());
     if (!is_open() && finding.is_silence && cutoff_.kind != Cutoff::Kind::kUnknown) {
-      const bool has_stopped = cutoff_.kind == Cutoff::Kind::kGuestStopped;
-      finding.evidence.push_back({cutoff_.at, has_stopped ? "guest" : "device",
-                                  has_stopped ? vm_.shutdown_word : "removed"});
+      if (cutoff_.kind == Cutoff::Kind::kGuestStopped) {
+        finding.evidence.push_back({cutoff_.at, "guest", vm_.shutdown_word});
+      } else if (cutoff_.at.seq == vm_.cutoff.at.seq) {  // It may start with another device.
+        finding.evidence.push_back({cutoff_.at, "domain", "teardown"});
+      } else {
+        finding.evidence.push_back({cutoff_.at, "device", "removed"});
+      }
     }
     const bool is_listed = std::ranges::any_of(
         steps_, [&](const Step& step) { return step.stamp.seq == finding.at.seq; });
