@@ -48,15 +48,18 @@ std::string linked_uuid_in(const TreeView& tree, DomId domid) {
   return std::string(xen::linked_uuid(link));
 }
 
-tl::unexpected<Error> vm_not_found(const Repository& repository, std::string_view text) {
+tl::unexpected<Error> vm_not_found(const Repository& repository, const ObjectId& as_of,
+                                   std::string_view text) {
   if (text.starts_with('#') && parse_integer<Seq>(text.substr(1))) {
     return not_found(fmt::format("cannot find VM '{}': this is the number of a change", text),
                      fmt::format("run 'vxs show {}'", text.substr(1)));
   }
-  const auto missing = repository.main_head().and_then(
-      [&](const ObjectId& head) { return find_missing(repository, head); });
+  const ObjectId head = repository.main_head().value_or(as_of);
+  const auto last = read_commit_head(repository, as_of);
+  const auto missing = find_missing(repository, head);
   return not_found(
-      fmt::format("cannot find VM '{}' in the history{}", text,
+      fmt::format("cannot find VM '{}' in the history{}{}", text,
+                  last && as_of != head ? fmt::format(" up to #{}", last->seq) : "",
                   missing && !missing->empty() ? "; " + missing->front().describe() : ""),
       "run 'vxs vms' to list VMs (names come from /local/domain/N/name)");
 }
@@ -483,7 +486,7 @@ Result<DomainInstance> find_by_spec(const Repository& repository, const ObjectId
   const auto instance =
       VXS_TRY(search_history || spec->incarnation ? finder.find_in_history()
                                                   : Result<std::optional<DomainInstance>>());
-  if (!instance) return vm_not_found(repository, text);
+  if (!instance) return vm_not_found(repository, as_of, text);
   return *instance;
 }
 
@@ -514,7 +517,7 @@ Result<std::vector<DomainInstance>> find_vms_by_uuid(const Repository& repositor
   const auto existing = VXS_TRY(finder.find_in_commit(as_of));
   if (existing) add(*existing);
   VXS_TRY(finder.walk_matches(add));
-  if (starts.empty()) return vm_not_found(repository, uuid);
+  if (starts.empty()) return vm_not_found(repository, as_of, uuid);
   std::vector<DomainInstance> instances;
   for (const auto& [seq, domid] : starts) {
     const auto instance = VXS_TRY(finder.with_end_seq({.domid = domid, .from_seq = seq}));
