@@ -68,11 +68,25 @@ class ReportTest(unittest.TestCase):
             report = self.report(domain)
             failed = self.entries(self.repository, "--failed", domain)
             self.assertEqual(self.entries(report, "--failed", domain), failed)
+            # Any other conflict must involve a domain that the report covers.
+            covered = [f"dom{each['domid']}" for each in self.query(report, "vms")[1]]
+            records = {entry[1] for each in covered for entry in self.entries(self.repository, "--graph", each)}
+            for entry in self.entries(report, "--failed"):
+                if cause := entry[len(ENTRY)]:
+                    self.assertTrue({entry[1], cause} & records, (domain, entry))
             for cause in {entry[len(ENTRY)] for entry in failed} - {None}:
                 self.assertEqual(self.query(report, "show", str(cause))[1][0]["seq"], cause)
                 causes += 1
             self.assertEqual(self.query(report, "fsck")[0], 0)
         self.assertTrue(causes)
+
+    def test_period_without_the_vm_is_rejected(self):
+        self.load(RECORDINGS / "vxenstored/sample.fast-export.xz")
+        file = self.directory / "report.tar.gz"
+        for option, value, error in (("--since", "HEAD~1", "destroyed before"), ("--since", "1s", "destroyed before"),
+                                     ("--until", "5", "in the history up to #")):
+            self.assertIn(error, self.vxs("report", "vm02", "-o", file, option, value).stderr)
+            self.assertFalse(file.exists())
 
     def test_withheld_cause_is_named_and_can_be_kept(self):
         self.load(RECORDINGS / "vxenstored/start-failures.fast-export.xz")

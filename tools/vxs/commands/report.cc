@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <sys/mman.h>
 #include <sys/utsname.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <string>
@@ -29,8 +30,7 @@ namespace vxs::tools {
 namespace {
 
 struct ReportOptions {
-  std::string vm, since, until, keep;
-  std::string output = "vxs-report.tar.gz";
+  std::string vm, since, until, keep, output;
 };
 
 Result<KeptData> parse_kept_data(std::string_view text) {
@@ -123,11 +123,17 @@ class ReportWriter {
   ReportWriter(Context& context, const ReportOptions& options, KeptData kept)
       : context_(context),
         options_(options),
+        path_(options.output.empty() ? "vxs-report.tar.gz" : options.output),
         // A history has secrets if it was written with `redact-secrets` disabled.
         anonymiser_(std::move(kept), store::Redaction(config::Config().redaction_rules())) {}
 
   Result<void> run() {
-    VXS_TRY(check_replaceable(options_.output));
+    VXS_TRY(check_replaceable(path_));
+    // An earlier report may be the only remaining evidence, or the source of this one.
+    if (options_.output.empty() && ::access(path_.c_str(), F_OK) == 0) {
+      return rejected(fmt::format("cannot write {}: it already exists", path_),
+                      fmt::format("add '-o {}' to replace it, or choose another name", path_));
+    }
     const bool describes_host = !context_.common.names_copy();
     if (auto read = read_history(); !read) {
       // A fault of the history is itself worth reporting.
@@ -143,11 +149,11 @@ class ReportWriter {
     if (!filtered_.history.main.is_null()) summary += VXS_TRY(summarise_history());
     if (describes_host) summary += VXS_TRY(describe_report_host(context_.common));
     const std::string file = VXS_TRY(format_report_file(summary, filtered_.history));
-    if (options_.output == "-") {
+    if (path_ == "-") {
       context_.out.write_raw(file);
     } else {
-      if (const auto written = replace_file(options_.output, file, 0600); !written)
-        return os_error("cannot write", options_.output, written.error());
+      if (const auto written = replace_file(path_, file, 0600); !written)
+        return os_error("cannot write", path_, written.error());
       print_result(file.size());
     }
     context_.out.flush();
@@ -172,12 +178,22 @@ class ReportWriter {
     std::optional<Instance> vm;
     if (!options_.vm.empty()) {
       vm = VXS_TRY(investigator.find(options_.vm));
+      const auto& end = vm->diagnosis.vm.ended_at;
+      if (end && (end->seq <= range.after_seq || end->time_us < range.since_us)) {
+        return with_hint(invalid(fmt::format("invalid period: '{}' was destroyed before it, at #{}",
+                                             options_.vm, end->seq)),
+                         "omit --since");
+      }
       (void)anonymiser_.vm_name(vm->diagnosis.vm.name);  // It gets the first number.
       vm_operand_ = fmt::format("dom{}", vm->diagnosis.vm.domid);
       if (vm->end_seq != ~Seq{0}) vm_operand_ = vm->diagnosis.vm.operand_of(vm->diagnosis.vm.domid);
     }
-    const ReportScope scope =
+    ReportScope scope =
         VXS_TRY(select_report_scope(repository, investigator, vm ? &*vm : nullptr, range));
+    if (!options_.until.empty() && scope.next.is_null()) {
+      const auto whole = VXS_TRY(Investigator::open(context_, repository, is_current, ""));
+      if (whole.now_us() < scope.end_us) scope.source_end_us = whole.now_us();
+    }
     if (scope.is_limited) {
       print_error(
           fmt::format("warning: the report has only the newest {} commits; choose the period with "
@@ -231,12 +247,12 @@ class ReportWriter {
         for (const auto& [placeholder, original] : anonymiser_.key(kind))
           key.push_back({{"placeholder", placeholder}, {"original", protocol::escaped(original)}});
       }
-      return context_.out.write(json_line("report", {{"file", options_.output},
+      return context_.out.write(json_line("report", {{"file", path_},
                                                      {"size_bytes", bytes},
                                                      {"coverage", filtered_.coverage},
                                                      {"placeholders", key}}));
     }
-    const std::string file = shell_word(options_.output);
+    const std::string file = shell_word(path_);
     context_.out.write(fmt::format(
         "Wrote {0} ({1} KiB).\nIt covers {2}.\n"
         "Kept: times, domain and process IDs, permissions, and Xen's own names and states.\n"
@@ -266,6 +282,7 @@ class ReportWriter {
 
   Context& context_;
   const ReportOptions& options_;
+  const std::string path_;
   Anonymiser anonymiser_;
   FilteredHistory filtered_{.coverage = "no history, because none could be read"};
   std::string vm_operand_;
@@ -302,7 +319,7 @@ Command report_command() {
       .takes("LIST");
   command
       .add("-o,--output", &options.output,
-           "Write this file (default: vxs-report.tar.gz; -: standard output)")
+           "Write or replace this file (default: a new vxs-report.tar.gz; -: standard output)")
       .takes("FILE");
   command.declare(kReadsHistory);
   command.examples = {"vxs report web1",

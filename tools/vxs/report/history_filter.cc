@@ -62,9 +62,14 @@ class HistoryFilter {
       text = "only some VMs";
     if (!first.source().has_times()) return text;
     const bool is_incomplete = VXS_TRY(has_omission_at(first.message.newest_seq()));
+    std::string end = reader::format_utc_time(scope_.end_us);
+    if (scope_.source_end_us) {
+      end = fmt::format("{} (later changes are unknown; queries assume none until {})",
+                        reader::format_utc_time(*scope_.source_end_us), end);
+    }
     return fmt::format(
         "{}, from #{} at {} to {}{}", text, first.message.newest_seq(),
-        reader::format_utc_time(first.time_us), reader::format_utc_time(scope_.end_us),
+        reader::format_utc_time(first.time_us), end,
         is_incomplete ? ", but may lack failed requests that the host did not record" : "");
   }
 

@@ -28,6 +28,15 @@ std::vector<std::string> contested_paths(const store::CommitMessage& message) {
   return paths;
 }
 
+/// Returns true for a directory that contains the nodes of all VMs, such as /local/domain.
+bool is_above_vms(const xen::Place& place) {
+  const auto leads_to_vms = [&](const xen::VmDirectory& row) {
+    return row.parent == place.area && row.prefix.starts_with(std::string(place.subpath) + '/');
+  };
+  return place.uuid.empty() && place.domid.value_or(0) == 0 && place.host_domid == 0 &&
+         (place.lists_vms() || std::ranges::any_of(xen::kVmDirectories, leads_to_vms));
+}
+
 class ScopeSelector {
  public:
   ScopeSelector(const reader::Repository& repository, const Investigator& investigator,
@@ -89,6 +98,7 @@ class ScopeSelector {
     const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
     scope_.domains.insert(vm.domid);
     scope_.uuids.insert(vm.uuid);
+    for (const InstanceCommit& commit : instance.commits) vm_records_.insert(commit.seq);
     for (const auto& [domid, label] : vm.domain_labels) {
       if (!scope_.has_domain(domid)) add_domain(domid, instance.commits.back().seq);
     }
@@ -199,14 +209,20 @@ class ScopeSelector {
 
   Result<bool> is_relevant(const reader::HistoryCommit& commit) const {
     const store::CommitMessage& message = commit.message;
+    // Other VMs' transactions also collide with each other in the directories that all VMs share.
+    const bool has_other_cause =
+        message.conflict && message.conflict->seq && !vm_records_.contains(*message.conflict->seq);
     const auto has_node = [this](std::string_view path) { return scope_.has_node(path); };
+    const auto is_evidence = [&](std::string_view path) {
+      return has_node(path) && !(has_other_cause && is_above_vms(xen::parse(path)));
+    };
     const auto collision =
         collisions_.lower_bound(message.range ? message.range->first : commit.seq());
     if (scope_.domains.empty() || !message.domain || commit.parents.empty() ||
         scope_.domains.contains(message.domid().value_or(0)) ||
         (message.details.retry && attempts_.contains(message.details.retry->first)) ||
         (collision != collisions_.end() && *collision <= commit.seq()) ||
-        std::ranges::any_of(contested_paths(message), has_node))
+        std::ranges::any_of(contested_paths(message), is_evidence))
       return true;
     if (std::ranges::all_of(message.requests, &store::RequestTrailer::is_listed)) return false;
     const auto parent = VXS_TRY(reader::read_commit_head(repository_, commit.parents.front()));
@@ -225,6 +241,7 @@ class ScopeSelector {
   reader::LogFilter range_;
   bool has_start_;  ///< The user has chosen the start of `range_`.
   ReportScope scope_;
+  std::set<Seq> vm_records_;  ///< The records that changed the selected VMs.
   std::set<Seq> collisions_;  ///< The records that made a selected transaction fail.
   std::set<Seq> attempts_;    ///< The first attempts of the selected failed transactions.
   Seq oldest_base_ = 0;
@@ -240,11 +257,7 @@ bool ReportScope::has_node(std::string_view path) const {
   if (place.area == xen::Area::kVchan && domains.contains(place.host_domid)) return true;
   if (place.domid.value_or(0) != 0 || place.host_domid != 0)
     return has_domain(place.domid.value_or(0)) && has_domain(place.host_domid);
-  const auto leads_to_vms = [&](const xen::VmDirectory& row) {
-    return row.parent == place.area && row.prefix.starts_with(std::string(place.subpath) + '/');
-  };
-  return shared_nodes.contains(path) || place.lists_vms() ||
-         std::ranges::any_of(xen::kVmDirectories, leads_to_vms);
+  return shared_nodes.contains(path) || is_above_vms(place);
 }
 
 Result<ReportScope> select_report_scope(const reader::Repository& repository,

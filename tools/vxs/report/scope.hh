@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -32,7 +33,8 @@ struct ReportScope {
   ReportChain main{}, failed{};
   bool is_limited = false;  ///< kDefaultReportCommits has shortened the period.
   std::int64_t end_us = 0;
-  store::ObjectId next{};  ///< The commit that follows the period, if any.
+  std::optional<std::int64_t> source_end_us{};  ///< Set if the history ends before `end_us`.
+  store::ObjectId next{};                       ///< The commit that follows the period, if any.
 
   [[nodiscard]] bool has_domain(DomId domid) const {
     return domains.empty() || domid == 0 || domains.contains(domid);

@@ -54,7 +54,8 @@ class Fixture(unittest.TestCase):
 
     def vxs(self, *arguments, source=None, status=(0,)):
         command = [BUILD / "tools/vxs", *(["-R", source or self.file] if source != "" else []), *map(str, arguments)]
-        result = subprocess.run(command, env=self.environment, capture_output=True, text=True, timeout=120)
+        result = subprocess.run(command, env=self.environment, cwd=self.dir, capture_output=True, text=True,
+                                timeout=120)
         self.assertIn(result.returncode, status, (arguments, result.stdout, result.stderr))
         self.assertEqual(list(self.tmp.iterdir()), [])
         return result.stdout + result.stderr
@@ -223,6 +224,16 @@ PLANTED: PLANTED
                 self.assertIn("later than --until", result.stderr)
                 self.assertFalse(self.file.exists())
 
+    def test_period_beyond_the_history_is_unknown(self):
+        self.host.boot()
+        self.host.write("/tool/a", "1")
+        self.host.sync()
+        for until, is_unknown in ("now", False), ("HEAD", False), ("2100-01-01T00:00:00Z", True):
+            self.report("--until", until)
+            self.assertEqual("later changes are unknown" in self.vxs("log"), is_unknown, until)
+            self.vxs("report", "-o", self.file, "--until", until, source=self.host.history)
+            self.assertEqual("later changes are unknown" in self.vxs("log"), is_unknown, until)
+
     def test_cut_period_names_what_it_lacks(self):
         self.host.boot()
         guest = self.host.start_vm("web")
@@ -283,6 +294,14 @@ class RecipientTest(Fixture):
                 member = tarfile.TarInfo(name)
                 member.size, member.type = len(data), kind if name in members else tarfile.REGTYPE
                 archive.addfile(member, io.BytesIO(data))
+
+    def test_earlier_report_is_replaced_only_on_request(self):
+        earlier = self.dir / "vxs-report.tar.gz"
+        earlier.write_text("evidence")
+        option = re.search(r"add '(.*)' to replace", self.vxs("report", status=(1,)))[1]
+        self.assertEqual(earlier.read_text(), "evidence")
+        self.vxs("report", *option.split())
+        self.vxs("log", source=earlier)
 
     def test_only_the_pack_and_refs_are_used(self):
         names = ["config", "HEAD", "hooks/x", "objects/info/alternates", "vxenstored/socket", "vxenstored/index/x",

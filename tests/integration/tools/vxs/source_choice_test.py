@@ -18,8 +18,8 @@ BUILD = pathlib.Path(os.environ["VXS_BUILD_DIR"]).resolve()
 RECORDINGS = pathlib.Path(os.environ["VXS_SOURCE_DIR"], "tests/recordings/vxenstored")
 
 # Every command must be in one of these lists.
-QUERIES = ["vms", "why", "report", "log", "show 5", "diff 5", "blame /tool", "ls /", "read /tool", "top",
-           "path /tool", "git log -1", "watches /tool", "status", "status --all", "status --json",
+QUERIES = ["vms", "why", "report -o report", "log", "show 5", "diff 5", "blame /tool", "ls /", "read /tool",
+           "top", "path /tool", "git log -1", "watches /tool", "status", "status --all", "status --json",
            "status --history", "pin", "pin list", "fsck", "redact --dry-run"]
 CHANGES = ["pin add new", "pin rm kept", "redact --yes /tool/a", "restore /tool --at 5 --apply"]
 LOCAL_CHANGES = ["fsck --repair", "git tag new"]
