@@ -7,6 +7,7 @@
 #include <sys/mount.h>
 #include <sys/random.h>
 
+#include <array>
 #include <filesystem>
 #include <fstream>
 #include <future>
@@ -345,12 +346,20 @@ TEST_F(Boot, HistoryResumesWhenHungStateDirectoryResponds) {
 Descriptor withhold_entropy() {
   const std::unique_ptr<void, void (*)(scmp_filter_ctx)> filter(::seccomp_init(SCMP_ACT_ALLOW),
                                                                 &::seccomp_release);
-  const auto add_rule = [&](std::uint32_t action, scmp_datum_t flags) {
-    const scmp_arg_cmp condition{2, SCMP_CMP_MASKED_EQ, GRND_NONBLOCK, flags};
-    return ::seccomp_rule_add_array(filter.get(), action, SCMP_SYS(getrandom), 1, &condition) == 0;
+  // glibc 2.41 calls the vDSO, which sees that the real pool is ready, and requests a key without
+  // flags. After EINTR it passes its caller's request to the kernel, whereas a library retries.
+  constexpr scmp_datum_t kVdsoKeyBytes = 32;
+  const auto add_rule = [&](std::uint32_t action, scmp_datum_t flags, scmp_compare size) {
+    const std::array<scmp_arg_cmp, 2> conditions{
+        {{1, size, kVdsoKeyBytes, 0}, {2, SCMP_CMP_MASKED_EQ, GRND_NONBLOCK, flags}}};
+    return ::seccomp_rule_add_array(filter.get(), action, SCMP_SYS(getrandom), conditions.size(),
+                                    conditions.data()) == 0;
   };
-  const bool is_loaded = add_rule(SCMP_ACT_ERRNO(EAGAIN), GRND_NONBLOCK) &&
-                         add_rule(SCMP_ACT_NOTIFY, 0) && ::seccomp_load(filter.get()) == 0;
+  const bool is_loaded = add_rule(SCMP_ACT_ERRNO(EAGAIN), GRND_NONBLOCK, SCMP_CMP_EQ) &&
+                         add_rule(SCMP_ACT_ERRNO(EAGAIN), GRND_NONBLOCK, SCMP_CMP_NE) &&
+                         add_rule(SCMP_ACT_ERRNO(EINTR), 0, SCMP_CMP_EQ) &&
+                         add_rule(SCMP_ACT_NOTIFY, 0, SCMP_CMP_NE) &&
+                         ::seccomp_load(filter.get()) == 0;
   return Descriptor(is_loaded ? ::seccomp_notify_fd(filter.get()) : -1);
 }
 
