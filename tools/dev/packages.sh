@@ -47,8 +47,8 @@ grpc_packages=(libgrpc++-dev protobuf-compiler-grpc)
 # For all its tests too. Debian's etcd-server starts a service; provide_etcd avoids that.
 replication_packages=("${grpc_packages[@]}" libssl-dev etcd-server etcd-client openssl)
 
-# For the web UI tests: a browser and its driver.
-web_packages=(chromium fonts-dejavu-core "${node_packages[@]}")
+# For the web UI tests: a browser, its driver, and xz for the recordings.
+web_packages=(chromium fonts-dejavu-core xz-utils "${node_packages[@]}")
 
 # For tests/system/xen: the emulator and the contents of the emulated system.
 xen_packages=(qemu-system-x86 lz4 zstd binutils gcc libc6-dev libxen-dev bash util-linux mount)

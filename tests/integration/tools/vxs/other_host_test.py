@@ -4,14 +4,16 @@ tests/system/etcd/pool_queries_test.py covers the ages of copies, and fetching.
 """
 
 import json
+import lzma
 import re
 import shlex
+import subprocess
 import tarfile
 import unittest
 from pathlib import Path
 
 from aged_store import copy_aged_store
-from simulated_host import BUILD, SimulatedHost, run
+from simulated_host import BUILD, ENVIRONMENT, SimulatedHost, run
 
 SOURCE = Path(__file__).resolve().parents[4]
 RECORDINGS = SOURCE / "tests/recordings/vxenstored"
@@ -30,8 +32,8 @@ class OtherHostTest(unittest.TestCase):
                               f"copies-dir = '{cls.copies}'\n")
         for name in ("hvm", "life-cycle"):
             run("git", "init", "--bare", "--object-format=sha1", "--initial-branch=main", cls.copies / f"{name}.git")
-            run("sh", "-c", 'xzcat "$0" | git --git-dir "$1" fast-import', RECORDINGS / f"{name}.fast-export.xz",
-                cls.copies / f"{name}.git")
+            subprocess.run(["git", "--git-dir", cls.copies / f"{name}.git", "fast-import", "--quiet"], check=True,
+                           env=ENVIRONMENT, input=lzma.decompress((RECORDINGS / f"{name}.fast-export.xz").read_bytes()))
 
     def vxs(self, command, **variables):
         return run(BUILD / "tools/vxs", "--config", self.config, *shlex.split(command), check=False,
