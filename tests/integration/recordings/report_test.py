@@ -80,13 +80,12 @@ class ReportTest(unittest.TestCase):
             self.assertEqual(self.query(report, "fsck")[0], 0)
         self.assertTrue(causes)
 
-    def test_period_without_the_vm_is_rejected(self):
+    def test_period_without_the_vm_is_reported(self):
         self.load(RECORDINGS / "vxenstored/sample.fast-export.xz")
         file = self.directory / "report.tar.gz"
         for option, value, error in (("--since", "HEAD~1", "destroyed before"), ("--since", "1s", "destroyed before"),
                                      ("--until", "5", "in the history up to #")):
             self.assertIn(error, self.vxs("report", "vm02", "-o", file, option, value).stderr)
-            self.assertFalse(file.exists())
 
     def test_withheld_cause_is_named_and_can_be_kept(self):
         self.load(RECORDINGS / "vxenstored/start-failures.fast-export.xz")

@@ -180,9 +180,10 @@ class ReportWriter {
       vm = VXS_TRY(investigator.find(options_.vm));
       const auto& end = vm->diagnosis.vm.ended_at;
       if (end && (end->seq <= range.after_seq || end->time_us < range.since_us)) {
-        return with_hint(invalid(fmt::format("invalid period: '{}' was destroyed before it, at #{}",
-                                             options_.vm, end->seq)),
-                         "omit --since");
+        print_error(
+            fmt::format("warning: the VM was destroyed before this period, at #{}; omit --since to "
+                        "include its run",
+                        end->seq));
       }
       (void)anonymiser_.vm_name(vm->diagnosis.vm.name);  // It gets the first number.
       vm_operand_ = fmt::format("dom{}", vm->diagnosis.vm.domid);

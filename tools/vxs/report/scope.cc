@@ -6,6 +6,7 @@
 
 #include "store/history/format/refusal.hh"
 #include "store/history/format/watch_log.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/xen/paths.hh"
 #include "store/xen/place.hh"
@@ -98,7 +99,6 @@ class ScopeSelector {
     const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
     scope_.domains.insert(vm.domid);
     scope_.uuids.insert(vm.uuid);
-    for (const InstanceCommit& commit : instance.commits) vm_records_.insert(commit.seq);
     for (const auto& [domid, label] : vm.domain_labels) {
       if (!scope_.has_domain(domid)) add_domain(domid, instance.commits.back().seq);
     }
@@ -209,27 +209,38 @@ class ScopeSelector {
 
   Result<bool> is_relevant(const reader::HistoryCommit& commit) const {
     const store::CommitMessage& message = commit.message;
-    // Other VMs' transactions also collide with each other in the directories that all VMs share.
-    const bool has_other_cause =
-        message.conflict && message.conflict->seq && !vm_records_.contains(*message.conflict->seq);
-    const auto has_node = [this](std::string_view path) { return scope_.has_node(path); };
-    const auto is_evidence = [&](std::string_view path) {
-      return has_node(path) && !(has_other_cause && is_above_vms(xen::parse(path)));
-    };
     const auto collision =
         collisions_.lower_bound(message.range ? message.range->first : commit.seq());
-    if (scope_.domains.empty() || !message.domain || commit.parents.empty() ||
-        scope_.domains.contains(message.domid().value_or(0)) ||
+    if (scope_.domains.empty() || !message.domain ||
         (message.details.retry && attempts_.contains(message.details.retry->first)) ||
-        (collision != collisions_.end() && *collision <= commit.seq()) ||
-        std::ranges::any_of(contested_paths(message), is_evidence))
+        (collision != collisions_.end() && *collision <= commit.seq()))
+      return true;
+    if (!VXS_TRY(involves(commit, Nodes::kAll))) return false;
+    // Other VMs' transactions also collide with each other in the directories that all VMs share.
+    if (!message.conflict || !message.conflict->seq || VXS_TRY(involves(commit, Nodes::kOfVms)))
+      return true;
+    const auto cause = reader::read_record(repository_, *message.conflict->seq);
+    return cause ? involves(*cause, Nodes::kOfVms) : true;
+  }
+
+  enum class Nodes : std::uint8_t { kAll, kOfVms };
+
+  /// Returns true if a selected domain made the commit, or it concerns selected `nodes`.
+  Result<bool> involves(const reader::HistoryCommit& commit, Nodes nodes) const {
+    const store::CommitMessage& message = commit.message;
+    const auto has_node = [this](std::string_view path) { return scope_.has_node(path); };
+    const auto matches = [&](std::string_view path) {
+      return has_node(path) && (nodes == Nodes::kAll || !is_above_vms(xen::parse(path)));
+    };
+    if (commit.parents.empty() || scope_.domains.contains(message.domid().value_or(0)) ||
+        std::ranges::any_of(contested_paths(message), matches))
       return true;
     if (std::ranges::all_of(message.requests, &store::RequestTrailer::is_listed)) return false;
     const auto parent = VXS_TRY(reader::read_commit_head(repository_, commit.parents.front()));
     bool has_change = false;
-    const auto note_change = [&](const reader::NodeChange&) {
-      has_change = true;
-      return false;
+    const auto note_change = [&](const reader::NodeChange& change) {
+      has_change = matches(change.path);
+      return !has_change;
     };
     VXS_TRY(reader::diff_trees({repository_, parent.tree}, {repository_, commit.tree}, "/",
                                note_change, has_node));
@@ -241,7 +252,6 @@ class ScopeSelector {
   reader::LogFilter range_;
   bool has_start_;  ///< The user has chosen the start of `range_`.
   ReportScope scope_;
-  std::set<Seq> vm_records_;  ///< The records that changed the selected VMs.
   std::set<Seq> collisions_;  ///< The records that made a selected transaction fail.
   std::set<Seq> attempts_;    ///< The first attempts of the selected failed transactions.
   Seq oldest_base_ = 0;

@@ -212,6 +212,24 @@ PLANTED: PLANTED
         for options in ([], ["--json"]):
             self.assertIn("not in this report", self.vxs(*options, "status", "--history"))
 
+    def test_conflict_in_a_shared_directory_belongs_to_the_vm_that_caused_it(self):
+        host = self.host
+        host.boot()
+        web, db, _ = map(host.start_vm, ("web", "db", "idle"))
+        tool, vm_path = self.client("tool"), f"/vm/{uuid.uuid4()}"
+        host.write(f"{web.home}/vm", vm_path)
+        for directory, node in ("/vm", f"{vm_path}/name"), ("/libxl", f"/libxl/{web.domid}/dm-version"):
+            host.write(directory, "")
+            options = {"transaction": int(tool.call(Type.TRANSACTION_START)), "check": False}
+            tool.call(Type.DIRECTORY, directory, **options)
+            tool.call(Type.WRITE, f"{db.home}/data/x", 1, **options)
+            host.write(node, "1")
+            tool.call(Type.TRANSACTION_END, "T", **options)
+        host.sync()
+        for vm, conflicts in ("web", 2), ("db", 2), ("idle", 0):
+            self.report(vm)
+            self.assertEqual(self.vxs("--json", "log", "--failed", status=(0, 1)).count('"conflict"'), conflicts, vm)
+
     def test_reversed_period_is_rejected(self):
         self.host.boot()
         for value in "123":
