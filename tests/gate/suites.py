@@ -174,13 +174,13 @@ SUITES = [
           """sized size replication_integration_test --gtest_filter='Simulation.*:SimulatedSchedules.*'
              sized 'size / 2000' app_integration_test --gtest_filter='Failover.*'
              sized 'size / 500' replication_test --gtest_filter='PoolLockModel.*'""", 100_000),
-    Suite("replication", "soak", 14, WAITS,
+    Suite("replication", "soak", 12, ONE,
           "Inject {} faults into an HA store, and race for a disk, on etcd 3.4 and 3.5",
           """for etcd in '' tests/system/etcd/with-etcd-3.5; do
                sized size $etcd replication_system_test --gtest_filter='HaStore.*Faults'
                sized 'size * 20 / 3' $etcd replication_system_test --gtest_filter='DiskLockRace.*'
              done""", 150, locks="etcd-3.5"),
-    Suite("procedures", "soak", 24, WAITS, "Run {} random orders of a pool's procedures, on etcd 3.4 and 3.5",
+    Suite("procedures", "soak", 18, WAITS, "Run {} random orders of a pool's procedures, on etcd 3.4 and 3.5",
           """for etcd in '' tests/system/etcd/with-etcd-3.5; do
                part $etcd /usr/bin/python3 tests/system/etcd/procedures_test.py --seed $VXS_SEED --runs $size
              done""", 2, locks="etcd-3.5"),
