@@ -13,6 +13,7 @@
 #include "tests/integration/differential/overlap.hh"
 #include "tests/integration/differential/runner.hh"
 #include "tests/integration/differential/servers.hh"
+#include "tests/integration/differential/step_filter.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/long_run.hh"
 #include "tests/support/stock_daemon.hh"
@@ -157,6 +158,23 @@ constexpr std::array<const char*, 33> kRequiredGuestOutcomes = {"(create) OK",
 TEST_F(DifferentialTest, TwoStockDaemonsWithGuestsShowNoDifference) {
   expect_no_difference({stock_c_on_machine(), stock_c_on_machine(), false}, seed(), kStockSteps,
                        Workload::kGuests);
+}
+
+// Recreating such a root would change / during the transaction.
+TEST_F(DifferentialTest, NoTransactionStartsWhileCleanUpMayHaveRemovedRegion) {
+  const Step start{Kind::kStart, 0, 0, "/local", 0};
+  StepFilter filter;
+  filter.set_guest_state({.reachable = {true}});
+  for (const Kind kind : {Kind::kDestroy, Kind::kRequest}) {
+    for (const std::string_view region : kRegions) {
+      filter.record_step(
+          {Kind::kRequest, 0, support::kMkdir, support::zstrings({region}), kNoTransaction}, true);
+    }
+    EXPECT_TRUE(filter.admits(start));
+    filter.record_step({kind, 0, support::kRelease, support::zstrings({"3"}), kNoTransaction},
+                       true);
+    EXPECT_FALSE(filter.admits(start));
+  }
 }
 
 TEST_F(DifferentialTest, VxenstoredMatchesStockWithGuests) {

@@ -177,6 +177,9 @@ void StepFilter::record_step(const Step& step, bool succeeded) {
     case Kind::kReconnect:
       close_all(step.client);
       return;
+    case Kind::kDestroy:  // The domain may own a region's root.
+      missing_roots_ = {kRegions.begin(), kRegions.end()};
+      return;
     case Kind::kBurst:
     case Kind::kRequest:
       break;
@@ -192,6 +195,7 @@ void StepFilter::record_step(const Step& step, bool succeeded) {
   }
   if (step.type == support::kRelease && succeeded) {
     for (const uint32_t domid : domids_in(step)) targets_[client_index(domid)].clear();
+    missing_roots_ = {kRegions.begin(), kRegions.end()};
   }
   if (step.type == support::kSetTarget && succeeded && domids_in(step).size() == 2) {
     targets_[client_index(domids_in(step)[0])].insert(domids_in(step)[1]);
