@@ -7,7 +7,7 @@
 # points_to_domain COMMAND: checks the error of a vxs command in dom0.
 points_to_domain() {
   not vxs --no-pager "$1" 2>/tmp/error && cat /tmp/error &&
-    grep -q "Xenstore runs in domain $(store_domid)\." /tmp/error
+    grep -q "Xenstore runs in domain $(store_domid)\$" /tmp/error
 }
 log_is_clean() { domain_prints logread 'serving 1 ring' && not grep cannot /tmp/domain-output; }
 
