@@ -28,7 +28,7 @@ XEN_ARGUMENTS = [
 ]
 # QEMU emulates AMD SVM, but no IOMMU here. It can report an intercepted RDTSCP as RDTSC.
 PVH_DOM0_ARGUMENTS = ["dom0=pvh", "bootscrub=0", "dom0-iommu=none", "cpuid=no-rdtscp"]
-KERNEL_ARGUMENTS = ["console=hvc0", "quiet", "loglevel=4", "mitigations=off", "nokaslr"]
+KERNEL_ARGUMENTS = ["console=hvc0", "quiet", "loglevel=4", "mitigations=off", "nokaslr", "norandmaps"]
 # Derives the emulated clock from the number of executed instructions (2 ns each).
 COUNT_INSTRUCTIONS = ["-icount", "shift=1", "-rtc", "clock=vm"]
 # Console messages that indicate that the emulated machine has stopped.
