@@ -46,6 +46,9 @@ class HistoryFilter {
 
  private:
   static constexpr std::int64_t kMicroseconds = 1'000'000;
+  static constexpr std::string_view kUnknownChanges = "changes are unknown";
+  static constexpr std::string_view kUnrecordedFailures =
+      ", but may lack failed requests that the host did not record";
 
   Result<std::string> describe_coverage() const {
     auto first = VXS_TRY(reader::read_commit(repository_, scope_.main.commits.front()));
@@ -62,15 +65,23 @@ class HistoryFilter {
       text = "only some VMs";
     if (!first.source().has_times()) return text;
     const bool is_incomplete = VXS_TRY(has_omission_at(first.message.newest_seq()));
+    // If the source is a report, its limits apply too. Its text is untrusted, and is not copied.
+    const auto head_id = VXS_TRY(repository_.main_head());
+    const auto head = VXS_TRY(reader::read_commit(repository_, head_id));
+    const auto inherits = [&head](std::string_view limit) {
+      return head.message.marker == store::kReportEndMarker &&
+             head.message.reason.find(limit) != std::string_view::npos;
+    };
     std::string end = reader::format_utc_time(scope_.end_us);
-    if (scope_.source_end_us) {
-      end = fmt::format("{} (later changes are unknown; queries assume none until {})",
-                        reader::format_utc_time(*scope_.source_end_us), end);
+    if (inherits(kUnknownChanges) && (scope_.next.is_null() || scope_.next == head_id)) {
+      end += fmt::format(" (the last {}; queries assume none)", kUnknownChanges);
+    } else if (scope_.source_end_us) {
+      end = fmt::format("{} (later {}; queries assume none until {})",
+                        reader::format_utc_time(*scope_.source_end_us), kUnknownChanges, end);
     }
-    return fmt::format(
-        "{}, from #{} at {} to {}{}", text, first.message.newest_seq(),
-        reader::format_utc_time(first.time_us), end,
-        is_incomplete ? ", but may lack failed requests that the host did not record" : "");
+    return fmt::format("{}, from #{} at {} to {}{}", text, first.message.newest_seq(),
+                       reader::format_utc_time(first.time_us), end,
+                       is_incomplete || inherits(kUnrecordedFailures) ? kUnrecordedFailures : "");
   }
 
   /// The record of an omission also stands for later ones, so it may precede the report.

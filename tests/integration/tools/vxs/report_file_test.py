@@ -251,6 +251,9 @@ PLANTED: PLANTED
             self.assertEqual("later changes are unknown" in self.vxs("log"), is_unknown, until)
             self.vxs("report", "-o", self.file, "--until", until, source=self.host.history)
             self.assertEqual("later changes are unknown" in self.vxs("log"), is_unknown, until)
+            for _ in range(2):  # A report of a report has the same limit.
+                self.vxs("report", "-o", self.file)
+                self.assertEqual("changes are unknown" in self.vxs("log"), is_unknown, until)
 
     def test_cut_period_names_what_it_lacks(self):
         self.host.boot()
@@ -268,6 +271,8 @@ PLANTED: PLANTED
             self.assertIn("(not in this report)", text)
             self.assertEqual("may lack failed requests" in text, refusals > 0)
             self.assertNotIn("this clone", self.vxs("log", "--failed", status=(1,)))
+            self.vxs("report", "-o", self.file)
+            self.assertEqual("may lack failed requests" in self.vxs("log"), refusals > 0)
 
     def test_placeholders_cannot_be_forged(self):
         self.host.boot()
