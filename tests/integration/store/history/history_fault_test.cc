@@ -35,7 +35,7 @@ TEST(HistoryFaults, FailedPublishLeavesValidRepositoryAndCanBeRetried) {
   const auto real = make_posix_env();
   for (const bool reopen_writer : {false, true}) {
     bool reached_end = false;
-    for (int fail_index = 0; !reached_end && fail_index < 100; ++fail_index) {
+    for (unsigned fail_index = 0; !reached_end && fail_index < 100; ++fail_index) {
       const support::TempDir scratch(support::scratch_parent());
       const std::string repository = scratch.path() + "/h.git";
       auto env = store::test::FaultEnv::wrapping(*real);
@@ -123,7 +123,7 @@ TEST(HistoryFaults, Bug_ConcurrentGitMaintenanceLosesNoData) {
 TEST(HistoryFaults, RecreatesPartiallyCreatedRepository) {
   const auto real = make_posix_env();
   bool created = false;
-  for (int fail_index = 0; !created && fail_index < 100; ++fail_index) {
+  for (unsigned fail_index = 0; !created && fail_index < 100; ++fail_index) {
     const support::TempDir scratch(support::scratch_parent());
     auto env = store::test::FaultEnv::wrapping(*real);
     env.fail_at(fail_index, 1);

@@ -265,7 +265,7 @@ TEST_F(HistoryIndexTest, CrashAtAnyStepPreservesResults) {
   writer.reset();
   std::filesystem::rename(repository, original);
   bool reached_end = false;
-  for (int fail_index = 0; !reached_end && !HasFailure(); ++fail_index) {
+  for (unsigned fail_index = 0; !reached_end && !HasFailure(); ++fail_index) {
     SCOPED_TRACE(fail_index);
     std::filesystem::remove_all(repository);
     std::filesystem::copy(original, repository, std::filesystem::copy_options::recursive);

@@ -186,7 +186,7 @@ TEST_F(HistoryMemoryTest, ReleasesIndexingMemoryWhenIdle) {
 TEST(HistoryMemory, RecoversFromAnyWriteErrorInStreamedPack) {
   const auto real = make_posix_env();
   bool reached_end = false;
-  for (int fail_index = 0; !reached_end && fail_index < 100; ++fail_index) {
+  for (unsigned fail_index = 0; !reached_end && fail_index < 100; ++fail_index) {
     const support::TempDir scratch(support::scratch_parent());
     store::HistoryOptions options;
     options.repository = scratch.path() + "/h.git";

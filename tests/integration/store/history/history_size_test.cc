@@ -48,7 +48,7 @@ class HistorySizeTest : public EpochFixture {
 };
 
 TEST_F(HistorySizeTest, KeepsEveryChangeAfterTheBoundaryAndUsesMostOfTheLimit) {
-  run_epochs(40 * support::run_size(1));
+  run_epochs(40 * support::run_size(1U));
   EXPECT_GT(bytes_below(repository), settings.max_size * 3 / 4);
   EXPECT_FALSE(holds_round(1));
   const store::EpochBoundary start = epochs().front().start;
@@ -90,7 +90,7 @@ TEST_F(HistorySizeTest, EachEpochAloneIsAValidShallowRepository) {
 TEST_F(HistorySizeTest, FailedTransactionsAloneFillAndExpireEpochs) {
   run_round();
   const store::ObjectId before = head();
-  for (int i = 0; i < 200; ++i) {
+  for (unsigned i = 0; i < 200; ++i) {
     scenario.conflict(scenario.write_changes(scenario.tree(), "/d/tx", std::string(2000 + i, 'x')),
                       0, 1, "/d/tx", 2);
     require(catch_up());
@@ -119,7 +119,7 @@ TEST_F(HistorySizeTest, LoweredLimitAppliesWithoutFurtherChanges) {
 }
 
 TEST_F(HistorySizeTest, LargeTreeIsNotCopiedForEveryChange) {
-  int nodes = 0;
+  std::size_t nodes = 0;
   for (const std::uint64_t tree : {settings.max_size / 3, settings.max_size * 2}) {
     for (; nodes * 4000U < tree; ++nodes)
       write("/big/" + std::to_string(nodes), std::string(4000 - nodes, 'x'));

@@ -108,7 +108,7 @@ TEST_F(PackCompactionTest, SkipsCompactionWithoutEnoughFreeSpace) {
 
 TEST_F(PackCompactionTest, PackLimitAppliesAcrossEpochs) {
   StandaloneCompactor packs(*env, repository);
-  for (int i = 0; i < 84; ++i) {  // No epoch has eight packs of similar size.
+  for (unsigned i = 0; i < 84; ++i) {  // No epoch has eight packs of similar size.
     packs.publish_blob(std::to_string(i), 1 + i / 7);
     ASSERT_TRUE(packs.compactor.reduce_backlog());
   }

@@ -162,7 +162,7 @@ TEST_F(WatchLogTest, ThousandsOfWatchesAreCompleteAndCheap) {
   constexpr int kWatches = 3000;
   const Seq early = watch(kXl, "/early");
   unwatch(kXl, "/early");
-  for (int i = 0; i < kWatches; ++i) watch(kKernel, "/kernel", i);
+  for (unsigned i = 0; i < kWatches; ++i) watch(kKernel, "/kernel", i);
   flush();
   const std::uint64_t bytes = writer->stats().bytes;
   churn(kXl, "/churn", kWatches);
