@@ -23,6 +23,8 @@ constexpr std::size_t kMaxTimeCandidates = 8;
 constexpr int kMaxExaminedSteps = 4096;
 /// An explanation of a step is accepted if the error is this many times shorter than in the other.
 constexpr std::int64_t kDecisiveRatio = 4;
+/// A wrong clock is assumed to run for at most this long without a commit.
+constexpr std::int64_t kMaxIdleUs = 3000 * kSecondUs;
 /// Keeps the arithmetic on a forged timestamp from overflowing.
 constexpr std::int64_t kMaxTimestampUs = std::int64_t{1} << 59;
 
@@ -278,6 +280,14 @@ class Timeline {
     return found;
   }
 
+  /// Returns how long the clock may have been wrong before the misdated commit `i`. The whole error
+  /// lies between the neighbouring commits that are dated correctly.
+  [[nodiscard]] std::int64_t max_lead_us(Position i) const {
+    const Position before = older(i), after = newer(i);
+    if (before < 0 || after == size() || time(after) < time(before)) return kMaxIdleUs;
+    return std::min(time(after) - time(before) + kClockToleranceUs, kMaxIdleUs);
+  }
+
   /// Returns, newest first, the commits that were the head when a wrong clock showed `time_us`.
   [[nodiscard]] std::vector<Position> find_false_passes(std::int64_t time_us) const {
     const bool is_doubtful = std::ranges::any_of(doubts_, [&](const auto& period) {
@@ -287,9 +297,8 @@ class Timeline {
     for (Position i = size() - 1; i >= 0; --i) {
       if (time(i) > time_us) continue;
       const bool passes = i + 1 < size() && time(i + 1) > time_us;
-      constexpr std::int64_t kMaxIdleUs = 3000 * kSecondUs;
       // The clock was already running before the first commit that shows its error.
-      if (passes && is_misdated(i + 1) && time(i + 1) - time_us <= kMaxIdleUs) {
+      if (passes && is_misdated(i + 1) && time(i + 1) - time_us <= max_lead_us(i + 1)) {
         found.push_back(i);
         continue;
       }

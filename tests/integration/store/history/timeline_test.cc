@@ -103,7 +103,8 @@ TEST_F(TimelineTest, QueriesAgreeWithTheTrueTimesOfARandomHost) {
   constexpr std::array kOffsets{5 * kYear, -kStart, kHour, -kHour, -2 * kYear, 48 * kHour};
   for (int round = support::quick_or_full(12, 30); round > 0; --round) {
     run_host(150, 0);
-    run_host(1 + static_cast<int>(random() % 8), kOffsets[random() % kOffsets.size()]);
+    const int records = 1 + static_cast<int>(random() % 8);
+    run_host(records, kOffsets[random() % kOffsets.size()]);
   }
   run_host(100, 0);
   flush_aggregate();
@@ -134,6 +135,12 @@ TEST_F(TimelineTest, OnlyTimesAroundAnErrorAreAmbiguous) {
     EXPECT_EQ(candidates(30), Seqs{2});
     EXPECT_EQ(candidates(50), Seqs{3});
   }
+}
+
+TEST_F(TimelineTest, Bug_BriefErrorMakesOnlyABriefPeriodAmbiguous) {
+  write_history({0, 20, 40 + kHour, 60, 1000, 2000, 3000, 4000});
+  EXPECT_EQ(candidates(1500), Seqs{5});
+  EXPECT_EQ(candidates(30 + kHour), (Seqs{7, 2}));
 }
 
 TEST_F(TimelineTest, RepeatedPeriodIsAmbiguousUnlessTheStepIsSmall) {
