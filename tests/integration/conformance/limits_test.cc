@@ -197,6 +197,9 @@ TEST_F(Limits, J14_BadClientsHaveBoundedLatencyAndMemoryImpact) {
       static_cast<long>(under_load.p99_adjusted.count()),
       (static_cast<long>(after) - static_cast<long>(before)) / 1024);
   EXPECT_EQ(client.control({"check"}), "OK");
+  // The requests that the flood left in the sockets would keep the daemon busy in the next test.
+  TearDownTestSuite();
+  SetUpTestSuite();
   if (!kCheckThresholds) return;
   const int factor = getenv("VXS_THRESHOLDS") != nullptr ? 10 : 100;
   EXPECT_LE(under_load.p99_adjusted.count(),

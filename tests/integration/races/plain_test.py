@@ -9,6 +9,7 @@ import unittest
 
 from history import ENVIRONMENT, seqs
 from live_history import LiveHistoryTest
+from simulated_host import wait_until
 
 # Sends each line as a request. With "tool", a new child process sends it, as in a shell script.
 # With "transaction", the child also uses a transaction, as xenstore-write does for several keys.
@@ -56,8 +57,14 @@ class PlainTest(LiveHistoryTest):
         send("read /")
         return send
 
+    def is_history_current(self):
+        result = subprocess.run(self.command("log", "-n", 1), env=ENVIRONMENT, capture_output=True, check=False)
+        return result.returncode == 0 and b"may be missing" not in result.stderr
+
     def stop(self):
         self.client.call("mkdir", "/end")  # Commits the pending watches.
+        # A stopping daemon gives its history only five seconds to catch up.
+        wait_until(self.is_history_current, "the history is current")
         self.supervisor.terminate()
         self.supervisor.wait()
 

@@ -227,10 +227,11 @@ TEST_P(FullRun, HistoryReplacesOverflowAreaIfBothProcessesAreKilled) {
 }
 
 TEST_P(FullRun, CrashIsRecordedOnceThereIsSpace) {
-  const test::SmallMount runtime(daemon_->runtime_dir(), 4096);
-  std::ofstream(daemon_->runtime_dir() + "/fill") << std::string(4096, 'x');
+  const test::SmallMount runtime(daemon_->runtime_dir(), 65536);
+  fs::create_directory(daemon_->runtime_dir() + "/reports");  // The mount hides the original.
+  std::ofstream(daemon_->runtime_dir() + "/fill") << std::string(65536, 'x');
   daemon_->kill_daemon();
-  ASSERT_TRUE(logs("cannot record the crash"));
+  ASSERT_TRUE(logs(".crashes: No space left on device; retrying later"));
   fs::remove(daemon_->runtime_dir() + "/fill");
   EXPECT_THAT(vxs({"status"}).out, HasSubstr("crashed"));
   daemon_->terminate();

@@ -1,6 +1,6 @@
 // A library upgrade removes a soname that the running version needs.
 //
-// The tests install copies of the programs that need libupgrade.so.N instead of libseccomp.so.2.
+// The tests install copies of the programs that need libproxy.so.N instead of libgcc_s.so.1.
 // That name is a symbolic link in LD_LIBRARY_PATH, so removing it makes the dynamic loader fail.
 #include <dlfcn.h>
 #include <gmock/gmock.h>
@@ -29,7 +29,8 @@ using testing::Not;
 
 class LibraryUpgrade : public testing::Test {
  protected:
-  static constexpr const char* kRealLibrary = "libseccomp.so.2";
+  // Both programs need this library in every build. Its name is as long as soname().
+  static constexpr const char* kRealLibrary = "libgcc_s.so.1";
   // The last digits of the sonames.
   static constexpr char kDaemonLibrary = '1', kHistoryLibrary = '2', kNewLibrary = '3';
   // The first digits of the versions.
@@ -51,7 +52,7 @@ class LibraryUpgrade : public testing::Test {
   }
 
   std::string path(const std::string& name) const { return installed_.path() + '/' + name; }
-  static std::string soname(char library) { return "libupgrade.so."s + library; }
+  static std::string soname(char library) { return "libproxy.so."s + library; }
   void remove_library(char library) const { std::filesystem::remove(path(soname(library))); }
   void add_library(char library) const {
     void* const handle = ::dlopen(kRealLibrary, RTLD_LAZY);

@@ -55,7 +55,12 @@ class LiveEvidence : public testing::Test {
     return guest;
   }
   [[nodiscard]] std::string vxs(const std::vector<std::string>& arguments) const {
-    const VxsResult result = run(arguments);
+    VxsResult result;
+    // vxs waits only briefly for a history that lags, and then warns.
+    EXPECT_TRUE(support::eventually([&] {
+      result = run(arguments);
+      return result.err.find("recent changes may be missing") == std::string::npos;
+    }));
     EXPECT_EQ(result.exit_code, 0) << result.err;
     return result.out;
   }
