@@ -118,7 +118,7 @@ TEST(Isolation, StoppedHistoryDelaysNoWriteAndRecordsGapOnceJournalIsFull) {
       {.args = {"--config", dir.path() + "/config"}, .parent_dir = "/dev/shm"});
   WireClient client(daemon.socket_path());
   ASSERT_TRUE(history_catches_up(client));
-  const pid_t pid = history_pid(client);
+  pid_t pid = history_pid(client);
   ASSERT_EQ(::kill(pid, SIGSTOP), 0);
   // Each status request also sends the process a message, so this fills its socket.
   for (int i = 0; i < 1000; ++i) support::request_history_publish(client);
@@ -127,8 +127,10 @@ TEST(Isolation, StoppedHistoryDelaysNoWriteAndRecordsGapOnceJournalIsFull) {
     // Delay: limits the load to 32 MB/s.
     if (i % 8 == 0) std::this_thread::sleep_for(std::chrono::milliseconds(1));
     ASSERT_EQ(support::write(client, "/big", value + std::to_string(i)), "") << daemon.output();
+    // The daemon replaces a hung process after a minute, and this loop can take longer under TSan.
+    if (::kill(pid, SIGSTOP) != 0) pid = history_pid(client);
   }
-  ASSERT_EQ(::kill(pid, SIGCONT), 0);
+  (void)::kill(pid, SIGCONT);
   ASSERT_TRUE(history_catches_up(client)) << daemon.output();
   EXPECT_THAT(history_test::git_ok(daemon.history_dir(), "log --format=%s main"),
               HasSubstr("records are no longer in the journal"));

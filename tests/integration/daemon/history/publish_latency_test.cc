@@ -124,7 +124,7 @@ std::vector<milliseconds> measure_latencies(const support::VxenstoredProcess& da
       latencies.push_back(
           std::chrono::duration_cast<milliseconds>(now - pending.front().acknowledged));
     }
-    if (now > until + std::chrono::minutes(1)) {
+    if (now > until + std::chrono::minutes(kCheckTiming ? 1 : 10)) {
       ADD_FAILURE() << pending.size() << " marks never appeared on main";
       break;
     }
