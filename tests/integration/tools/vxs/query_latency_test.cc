@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 #include <sys/resource.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
@@ -30,27 +31,36 @@ double children_cpu_ms() {
 
 class QueryLatencyTest : public ::testing::Test {
  protected:
-  void measure(std::vector<std::string> arguments, const std::string& expected_output) {
+  // Returns the CPU time of one query, in milliseconds.
+  static double run_query(const std::string& history, std::vector<std::string> arguments,
+                          const std::string& expected_output) {
+    arguments.insert(arguments.begin(), {"--repository", history, "--trust-index"});
+    const double before = children_cpu_ms();
+    const test::VxsResult outcome = test::run_vxs(arguments);
+    EXPECT_NE(outcome.out.find(expected_output), std::string::npos)
+        << history << ": " << outcome.out.substr(0, 500) << outcome.err;
+    return children_cpu_ms() - before;
+  }
+
+  void measure(const std::vector<std::string>& arguments, const std::string& expected_output) {
     std::string command_line = "vxs";
     for (const std::string& argument : arguments) command_line += ' ' + argument;
     SCOPED_TRACE(command_line);
-    arguments.insert(arguments.begin(), {"--repository", repository, "--trust-index"});
-    const double before = children_cpu_ms();
-    const test::VxsResult outcome = test::run_vxs(arguments);
-    const double cpu_ms = children_cpu_ms() - before;
-    std::printf("%7.1f ms  %s\n", cpu_ms, command_line.c_str());
-    EXPECT_NE(outcome.out.find(expected_output), std::string::npos)
-        << outcome.out.substr(0, 500) << outcome.err;
-    const double threshold_ms = std::getenv("VXS_THRESHOLDS") != nullptr ? 100 : 1000;
-    EXPECT_LE(cpu_ms, threshold_ms);
-
-    arguments[1] = copy;
-    const test::VxsResult on_copy = test::run_vxs(arguments);
-    const double copy_ms = children_cpu_ms() - before - cpu_ms;
-    std::printf("%7.1f ms    on the copy\n", copy_ms);
-    EXPECT_NE(on_copy.out.find(expected_output), std::string::npos) << on_copy.err;
-    // The addition covers the noise of a single measurement.
-    EXPECT_LE(copy_ms, 2 * cpu_ms + (std::getenv("VXS_THRESHOLDS") != nullptr ? 5 : 1000));
+    const bool is_strict = std::getenv("VXS_THRESHOLDS") != nullptr;
+    // Single runs are too noisy for the strict limits, so those apply to the median.
+    const std::size_t runs = is_strict ? 5 : 1;
+    std::vector<double> times, copy_times;
+    while (times.size() < runs) {
+      times.push_back(run_query(repository, arguments, expected_output));
+      copy_times.push_back(run_query(copy, arguments, expected_output));
+    }
+    std::ranges::sort(times);
+    std::ranges::sort(copy_times);
+    const double cpu_ms = times[runs / 2], copy_ms = copy_times[runs / 2];
+    std::printf("%7.1f ms (%.0f to %.0f), %5.1f ms on the copy: %s\n", cpu_ms, times.front(),
+                times.back(), copy_ms, command_line.c_str());
+    EXPECT_LE(cpu_ms, is_strict ? 100 : 1000);
+    EXPECT_LE(copy_ms, 2 * cpu_ms + (is_strict ? 5 : 1000));
   }
 
   void fetch_copy() {
