@@ -21,6 +21,7 @@ from aged_store import copy_aged_store
 SOURCE = pathlib.Path(__file__).resolve().parents[3]
 BUILD = pathlib.Path(os.environ["VXS_BUILD_DIR"])
 TIMEOUT = 120
+SCRIPT_TIMEOUT = 600  # A script may run several commands, each of whose steps has its own timeout.
 
 
 class Machine:
@@ -70,10 +71,14 @@ class Machine:
     def run(self, script):
         """Runs a script. Exported variables persist, as in one shell session."""
         session = 'cd; touch .session; . ./.session; trap "export -p >~/.session" EXIT\n'
-        return subprocess.run(
-            ["nsenter", "--target", str(self.process.pid), "--mount", "--net", "--uts", "bash", "-ec",
-             session + script], env=self.environment, stdin=subprocess.DEVNULL, text=True,
-            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=TIMEOUT, check=False)
+        try:
+            return subprocess.run(
+                ["nsenter", "--target", str(self.process.pid), "--mount", "--net", "--uts", "bash", "-ec",
+                 session + script], env=self.environment, stdin=subprocess.DEVNULL, text=True,
+                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=SCRIPT_TIMEOUT, check=False)
+        except subprocess.TimeoutExpired as error:
+            error.add_note((error.output or b"").decode(errors="replace"))
+            raise
 
     def check(self, script):
         result = self.run(script)
