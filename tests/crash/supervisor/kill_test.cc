@@ -53,7 +53,7 @@ TEST(Supervisor, LosesNoConnectionWhenDaemonIsKilledAtRandomTimes) {
   Supervised supervised({.options = {"--backoff-max", "5"}});
   Client idle_client(supervised.socket());
   ASSERT_EQ(idle_client.call(Op::kPing, 1), 1U);
-  const auto baseline_fds = count_open_fds(supervised.pid());
+  const auto baseline_fds = supervised.fds_when_idle();
   Load load;
   std::vector<std::thread> threads;
   for (unsigned i = 0; i < 4; ++i) {
@@ -122,12 +122,12 @@ TEST(Supervisor, DoesNotLeakOverManyRestarts) {
   ASSERT_TRUE(supervised.wait_for_log("kept); restarting"));
   const auto daemon_fds = client.call(Op::kDescriptors);
   ASSERT_TRUE(daemon_fds);
-  const auto supervisor_fds = count_open_fds(supervised.pid());
+  const auto supervisor_fds = supervised.fds_when_idle();
   [[maybe_unused]] const auto mappings = count_mappings(supervised.pid());
   [[maybe_unused]] const auto resident = resident_kib(supervised.pid());
   for (int i = 0; i < restarts; ++i) ASSERT_TRUE(restart()) << i;
   EXPECT_EQ(client.call(Op::kDescriptors), daemon_fds);
-  EXPECT_EQ(count_open_fds(supervised.pid()), supervisor_fds);
+  EXPECT_EQ(supervised.fds_when_idle(), supervisor_fds);
 #ifndef VXS_ASAN  // The ASan allocator retains freed memory.
   EXPECT_EQ(count_mappings(supervised.pid()), mappings);
   EXPECT_LT(resident_kib(supervised.pid()),

@@ -27,6 +27,7 @@
 #include "tests/support/contents.hh"
 #include "tests/support/crash_points.hh"
 #include "tests/support/helper_path.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/vxenstored_process.hh"
 
 namespace vxs::supervisor_test {
@@ -167,6 +168,11 @@ bool Supervised::stop_between_starts(std::size_t count) const {
 }
 
 std::size_t Supervised::starts() const { return contents(dir() + "/starts").size() / 2; }
+
+std::size_t Supervised::fds_when_idle() const {
+  support::wait_until_asleep(pid_);
+  return count_open_fds(pid_);
+}
 
 void Supervised::signal(int number) const {
   if (pid_ > 0 && !status_) ::kill(pid_, number);

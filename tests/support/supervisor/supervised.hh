@@ -60,6 +60,9 @@ class Supervised {
   [[nodiscard]] bool stop_between_starts(std::size_t count) const;
   /// Returns the number of times that the fake daemon has started.
   [[nodiscard]] std::size_t starts() const;
+  /// Waits until the supervisor is asleep, and counts its descriptors. The daemon can answer a
+  /// client before the supervisor has handled READY, for which it opens another socket.
+  [[nodiscard]] std::size_t fds_when_idle() const;
 
   void signal(int number) const;
   /// Arms a crash point (docs/internals/crash-points.md). The supervisor is terminated by SIGTRAP

@@ -85,11 +85,11 @@ TEST(Supervisor, ReleasesClosedConnection) {
   Supervised supervised;
   Client long_lived(supervised.socket());
   ASSERT_EQ(long_lived.call(Op::kPing, 1), 1U);
-  const auto before = count_open_fds(supervised.pid());
+  const auto before = supervised.fds_when_idle();
   {
     Client client(supervised.socket());
     ASSERT_EQ(client.call(Op::kPing, 1), 1U);
-    EXPECT_EQ(count_open_fds(supervised.pid()), before + 1);
+    EXPECT_EQ(supervised.fds_when_idle(), before + 1);
   }
   EXPECT_TRUE(eventually([&] { return count_open_fds(supervised.pid()) == before; }));
   // If the daemon closes the connection, the supervisor's copy must not keep it open.
@@ -123,7 +123,7 @@ TEST(Supervisor, ReplacesAndReleasesDescriptorsByName) {
   Supervised supervised;
   Client client(supervised.socket());
   ASSERT_EQ(client.call(Op::kPing, 1), 1U);
-  const auto baseline_fds = count_open_fds(supervised.pid());
+  const auto baseline_fds = supervised.fds_when_idle();
   // The daemon replies as soon as it has sent the descriptor, possibly before the supervisor has
   // received it.
   ASSERT_TRUE(client.call(Op::kKeep, 1));
@@ -460,7 +460,7 @@ TEST(Supervisor, WatchdogToleratesPauseOfBothProcesses) {
   ASSERT_TRUE(pid);
   ::kill(static_cast<pid_t>(*pid), SIGSTOP);
   // The supervisor has read the last heartbeat once it has accepted a later client.
-  const auto descriptors = count_open_fds(supervised.pid());
+  const auto descriptors = supervised.fds_when_idle();
   const Client barrier(supervised.socket());
   ASSERT_TRUE(eventually([&] { return count_open_fds(supervised.pid()) > descriptors; }));
   supervised.signal(SIGSTOP);
