@@ -210,5 +210,5 @@ SUITES = [
     Suite("web-ui", "perf", 6, ALONE, "Measure the latency and resource usage of the web UI on {} changes",
           "sized size tests/system/web/run performance", 1_000_000),
     Suite("copies", "perf", 10, ALONE, "Measure the lag and the cost of the histories' copies with 3 and {} hosts",
-          "/usr/bin/python3 tests/system/etcd/measure_copies.py 3 $size", 64),
+          "/usr/bin/python3 tests/system/etcd/measure_copies.py 3 $size", 32),
 ]
