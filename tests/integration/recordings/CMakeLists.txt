@@ -1,7 +1,9 @@
+# With ASan, this takes five minutes on an idle machine.
 vxs_add_test(recordings
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/why_test.py
   RUNS vxs
-  LABELS sanitize_long)
+  LABELS sanitize_long
+  PROPERTIES TIMEOUT 3000)
 
 vxs_add_test(recordings_boundary
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/boundary_test.py
