@@ -160,10 +160,11 @@ TEST_F(DaemonTest, ShowsHistoryWithWarningIfDaemonHangsOrCrashes) {
 }
 
 TEST_F(DaemonTest, StatusReportsDeadSupervisor) {
+  // Without a supervisor, the history process could not start, which would be a worse problem.
+  ASSERT_TRUE(support::eventually([&] { return vxs({"log"}).exit_code == 0; }));
   daemon_->kill_supervisor();
-  // If the history process had yet to start, that problem takes this one's place in the summary.
-  EXPECT_THAT(vxs({"status", "--all"}).out, HasSubstr("! No supervisor is running"));
   const VxsResult status = vxs({"status"});
+  EXPECT_THAT(status.out, HasSubstr("! No supervisor is running"));
   EXPECT_THAT(status.out, HasSubstr(fmt::format("pid {}, supervisor none", daemon_->daemon_pid())));
   EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("vxenstored_supervised 0\n"));
 }
