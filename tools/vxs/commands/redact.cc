@@ -10,6 +10,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -18,6 +19,7 @@
 #include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
+#include "store/base/version.hh"
 #include "store/history/reader/secret_scan.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/daemon_state.hh"
@@ -63,6 +65,17 @@ Result<std::string> resolve_pattern(const Context& context, const std::string& t
   });
 }
 
+/// The names of known credentials are compiled into both programs. A daemon of another release may
+/// keep recording the values that this one deletes.
+Result<void> check_same_release(std::string_view daemon_version) {
+  const auto release = [](std::string_view text) { return text.substr(0, text.find('+')); };
+  if (release(daemon_version) == release(version())) return {};
+  return with_hint(rejected(fmt::format("cannot redact the known credentials: the rules of the "
+                                        "running daemon ({}) may differ from those of vxs ({})",
+                                        release(daemon_version), release(version()))),
+                   "update the daemon with 'vxenstored-enable' first, or specify a path");
+}
+
 struct AffectedEpoch {
   reader::EpochUsage usage;
   reader::Exposure exposure;
@@ -88,7 +101,10 @@ class Redactor {
 
   /// Returns the number of deleted epochs. Fails with kRejected if the user declines.
   Result<std::size_t> run() {
-    if (!options_.dry_run) VXS_TRY(check_daemon_writes_history(location_));
+    if (!options_.dry_run) {
+      const std::string daemon_version = VXS_TRY(check_daemon_writes_history(location_));
+      if (!options_.path) VXS_TRY(check_same_release(daemon_version));
+    }
     VXS_TRY(scan());
     write_preview();
     if (options_.dry_run) return 0;

@@ -87,13 +87,14 @@ Result<void> run_history_command(const Location& location, const std::vector<std
   }
 }
 
-Result<void> check_daemon_writes_history(const Location& location) {
+Result<std::string> check_daemon_writes_history(const Location& location) {
   VXS_TRY(check_is_not_standby(location));
   const auto daemon = client::query_daemon_status(direct_daemon_socket(location));
   if (!daemon) return daemon_required(daemon.error());
   const std::string repository = daemon->history_repository.value_or("");
   std::error_code ignored;
-  if (std::filesystem::equivalent(repository, location.history_dir, ignored)) return {};
+  if (std::filesystem::equivalent(repository, location.history_dir, ignored))
+    return daemon->version.value_or("");
   return io_error(fmt::format("cannot modify {}: the running daemon writes {}",
                               location.history_dir,
                               repository.empty() ? "no history" : repository));

@@ -17,8 +17,9 @@ namespace vxs::tools {
 [[nodiscard]] Result<void> run_history_command(const Location& location,
                                                const std::vector<std::string>& args);
 
-/// Fails with kIo unless a running daemon writes `location.history_dir`.
-[[nodiscard]] Result<void> check_daemon_writes_history(const Location& location);
+/// Returns the version of the running daemon. Fails with kIo unless it writes
+/// `location.history_dir`.
+[[nodiscard]] Result<std::string> check_daemon_writes_history(const Location& location);
 
 /// Runs "drop" or "set-aside" on epochs of `location.history_dir`, even if there are none. Fails if
 /// the daemon writes another repository, where the numbers would denote other epochs.

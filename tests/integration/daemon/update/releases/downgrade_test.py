@@ -59,6 +59,28 @@ class Downgrade(unittest.TestCase):
         self.assertEqual(host.vxs("read", "/aged/day", "--at", "aged").stdout, "35\n")
         host.vxs("fsck")
 
+    def test_new_vxs_redacts_only_explicit_paths_with_the_old_daemon(self):
+        host = self.host
+        self.install(OLD_BUILD)
+        host.boot()
+        host.write("/vm-data/user-data", "private")
+        host.client.call(Type.RM, "/vm-data")
+        host.sync()
+        commits = set(host.git("rev-list", "--all").split())
+        self.install(BUILD)
+
+        result = host.vxs("redact", "--yes", check=False)
+        self.assertEqual(result.returncode, 1)
+        self.assertIn("vxenstored-enable", result.stderr)
+        self.assertEqual(commits - set(host.git("rev-list", "--all").split()), set())
+
+        host.vxs("redact", "--yes", "/**/user-data")
+        host.write("/vm-data/user-data", "private")
+        host.sync()
+        log = host.vxs("log", "/vm-data/user-data").stdout
+        self.assertIn("<redacted>", log)
+        self.assertNotIn("private", log)
+
     def test_only_the_pool_rejects_the_new_settings(self):
         config = self.host.dir / "config"
         for key, value in ("share-history", "true"), ("copies-dir", '"/srv"'), ("copies-max-size", '"1GiB"'):
