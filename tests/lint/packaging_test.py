@@ -4,6 +4,7 @@
   The signs are a copyright or licence notice, minified code, the file type and the directory name.
 - Every pattern in debian/copyright matches a file.
 - The Debian changelog and the RPM spec file have the version of the CMake project.
+- No guide selects a package with a wildcard, which can match several versions or distributions.
 """
 
 import fnmatch
@@ -34,6 +35,8 @@ VERSIONS = {
     "tools/packaging/debian/changelog": r"\Avxenstored \((.+)-\d+\)",
     "tools/packaging/vxenstored.spec": r"^Version: (\S+)",
 }
+GUIDE = re.compile(r"README\.md|docs/.*\.(md|\d)|tools/packaging/static/README")
+PACKAGE_WILDCARD = re.compile(r"vxenstored[\w.-]*\*[\w.*-]*\.(deb|rpm|tar\.gz)")
 
 
 def third_party_sign(name):
@@ -69,6 +72,10 @@ def check():
                 for name, pattern in VERSIONS.items()}
     if len(set(versions.values())) > 1:
         yield f"the versions differ: {versions}"
+
+    for name in sorted(filter(GUIDE.fullmatch, names)):
+        for wildcard in PACKAGE_WILDCARD.finditer((ROOT / name).read_text()):
+            yield f"{name}: {wildcard[0]} can match several packages: write VERSION instead"
 
 
 errors = list(check())
