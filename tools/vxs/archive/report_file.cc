@@ -28,6 +28,9 @@ constexpr std::array kReportRefs{std::pair("refs/heads/main", &ReportHistory::ma
                                  std::pair("refs/heads/failed", &ReportHistory::failed),
                                  std::pair("shallow", &ReportHistory::shallow)};
 
+constexpr std::size_t kMaxReportArchiveBytes = 2 * kMaxReportPackBytes;
+constexpr const char* kDamagedArchive = "the file is truncated or damaged";
+
 // The ustar header, as specified in pax(1p).
 constexpr std::size_t kTarBlock = 512;
 constexpr std::size_t kTarMode = 100, kTarSize = 124, kTarTime = 136, kTarChecksum = 148,
@@ -86,8 +89,20 @@ Result<std::map<std::string, std::string>> report_repository_files(const ReportH
 Result<std::string> read_archive_bytes(gzFile file, std::size_t size) {
   std::string bytes(size, '\0');
   if (::gzread(file, bytes.data(), static_cast<unsigned>(size)) != static_cast<int>(size))
-    return damaged("the file is truncated or damaged");
+    return damaged(kDamagedArchive);
   return bytes;
+}
+
+/// Verifies the gzip checksum, which zlib does only at the end of the data, and rewinds the file.
+/// Data beyond the size of any report is not read.
+Result<void> verify_archive(gzFile file) {
+  if (::gzdirect(file) != 0) return {};
+  (void)::gzseek(file, kMaxReportArchiveBytes, SEEK_SET);
+  (void)read_archive_bytes(file, 1);  // performs the seek
+  int status = Z_OK;
+  (void)::gzerror(file, &status);
+  if (status != Z_OK || ::gzrewind(file) != 0) return damaged(kDamagedArchive);
+  return {};
 }
 
 /// A rescue system may lack /tmp, so the current directory is the last resort.
@@ -117,6 +132,7 @@ Result<ReportHistory> read_report_file(const std::string& path) {
   const auto close = [](gzFile file) { (void)::gzclose(file); };
   const std::unique_ptr<gzFile_s, decltype(close)> file(::gzopen(path.c_str(), "re"), close);
   if (!file) return os_error("cannot read the file", errno);
+  VXS_TRY(verify_archive(file.get()));
   std::string header = read_archive_bytes(file.get(), kTarBlock).value_or("");
   if (!header.starts_with(kReportSummary)) {
     return with_hint(
@@ -131,7 +147,7 @@ Result<ReportHistory> read_report_file(const std::string& path) {
         header[kTarType] != '0')
       return damaged("it has a member that is not a regular file");
     total += kTarBlock + size;
-    if (total > 2 * kMaxReportPackBytes) return damaged("it is too large");
+    if (total > kMaxReportArchiveBytes) return damaged("it is too large");
     std::string contents = VXS_TRY(read_archive_bytes(file.get(), size + tar_padding(size)));
     contents.resize(size);
     // A member's name only selects a field. It is never used as a path.

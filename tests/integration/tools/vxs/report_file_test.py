@@ -349,6 +349,19 @@ class RecipientTest(Fixture):
             self.file.write_bytes(gzip.compress(member.tobuf()))
             self.assertIn(text, self.vxs("log", status=(3,)))
 
+    def test_checksum_is_verified_before_the_contents_are_used(self):
+        # The padding keeps the checksum beyond zlib's read-ahead.
+        archive = gzip.decompress(self.file.read_bytes()) + bytes(1 << 17)
+        intact = gzip.compress(archive, compresslevel=0)
+        for data in (archive, intact):
+            self.file.write_bytes(data)
+            self.vxs("log")
+        cases = {name: intact.replace(name, name.upper()) for name in (b"summary.txt", b"heads/main", b"bare")}
+        for name, data in (cases | {"checksum": intact[:-8]}).items():
+            with self.subTest(name):
+                self.file.write_bytes(data)
+                self.assertIn("truncated or damaged", self.vxs("log", status=(3,)))
+
     def test_restore_refuses_every_form(self):
         unpacked, clone = self.unpack(), self.dir / "clone"
         subprocess.run(["git", "clone", "-q", "--mirror", "--no-local", unpacked, clone], check=True,
