@@ -3,6 +3,7 @@
 
 #include <filesystem>
 #include <fstream>
+#include <nlohmann/json.hpp>
 
 #include "store/base/bytes.hh"
 #include "store/base/crc32c.hh"
