@@ -24,6 +24,7 @@ from wire_client import Type, WireClient
 OLD_BUILD = pathlib.Path(os.environ["VXS_OLD_BUILD_DIR"]).resolve()
 OLD_SOURCE = (OLD_BUILD / "replication/pool-setup").resolve().parents[2]
 SECRET = "unredacted-password"
+DEFERRED = "cannot update the lock yet"
 CONFIG = """xen = "off"
 [replication]
 journal = true
@@ -48,6 +49,10 @@ def connect(host, path):
 
 def unlock(number):
     return f"vxenstored-replicate lock detach vbd/{number}/51712"
+
+
+def wait_for_release(host, number):
+    host.wait_for(f"vxs pool locks >locks; grep -w vm{number} locks || echo released", "^released$")
 
 
 def age_ha_store(host):
@@ -99,10 +104,14 @@ class RollingUpgrade(unittest.TestCase):
     def count_secrets(self):
         return int(self.hosts[0].check(f"{ROOT} get --prefix / >dump; grep -ac {SECRET} dump || true"))
 
-    def use_pool(self, host):
+    def use_pool(self, host, is_etcd_restarting=False):
         """Locks and unlocks a disk, and writes to the HA store. Returns whether the write succeeded."""
         number = next(self.numbers)
-        host.check(f"{lock(number)}; {unlock(number)}")
+        host.check(lock(number))
+        if (result := host.run(unlock(number))).returncode:
+            # An election can outlast the command's two seconds. The service then releases the lock.
+            self.assertTrue(is_etcd_restarting and DEFERRED in result.stdout, result.stdout + host.logs())
+            wait_for_release(host, number)
         # A failover can fail the write that is in progress.
         if host.run(f"{HA_SOCKET} xenstore-write /written/{number} x").returncode:
             return False
@@ -115,7 +124,8 @@ class RollingUpgrade(unittest.TestCase):
 
         def work():
             while not stop.is_set():
-                self.assertTrue(self.use_pool(host) or self.use_pool(host), "two writes failed in a row")
+                self.assertTrue(any(self.use_pool(host, is_etcd_restarting=True) for _ in range(2)),
+                                "two writes failed in a row")
         with concurrent.futures.ThreadPoolExecutor() as pool:
             worker = pool.submit(work)
             try:
@@ -155,6 +165,14 @@ class RollingUpgrade(unittest.TestCase):
                     host.refuses(lock(number), f"in use by vm{number} .*on {leader.name}")
                 self.assertTrue(self.use_pool(host), host.logs())
             self.assertLessEqual(set(self.written), set(leader.check(f"{HA_SOCKET} xenstore-list /written").split()))
+
+    def check_deferred_release(self, host):
+        number = next(self.numbers)
+        host.check(f"{lock(number)}; vxs pool locks | grep -w vm{number}")
+        host.check("pkill -STOP -x etcd")  # All machines share the test's PID namespace.
+        host.refuses(unlock(number), DEFERRED)
+        host.check("pkill -CONT -x etcd")
+        wait_for_release(host, number)
 
     def make_leader(self, host):
         host.wait_for(f"vxs pool transfer {host.name} || true; vxs status", "^HA store +leader")
@@ -200,6 +218,7 @@ class RollingUpgrade(unittest.TestCase):
         self.assertRegex(b.check("vxs --host host-a log /vm/x"), rf"(?s)\A(?!.*{SECRET}).*vncpasswd")
         self.make_leader(b)
         self.assertEqual(c.check(f"{HA_SOCKET} xenstore-read /first"), "old\n")
+        self.check_deferred_release(b)
 
     def test_downgrade_keeps_locks_and_ha_store(self):
         *hosts, dead = self.hosts
@@ -225,6 +244,7 @@ class RollingUpgrade(unittest.TestCase):
         a.refuses(lock(2), "in use by vm2 .*on host-b")
         # The setting `journal`, which the new version ignored, applies again.
         a.wait_for("vxs pool open host-b -- xenstore-read /vm/x/vncpasswd", SECRET)
+        self.check_deferred_release(a)
 
 
 if __name__ == "__main__":
