@@ -36,7 +36,7 @@ VERSIONS = {
     "tools/packaging/vxenstored.spec": r"^Version: (\S+)",
 }
 GUIDE = re.compile(r"README\.md|docs/.*\.(md|\d)|tools/packaging/static/README")
-PACKAGE_WILDCARD = re.compile(r"vxenstored[\w.-]*\*[\w.*-]*\.(deb|rpm|tar\.gz)")
+PACKAGE_WILDCARD = re.compile(r"vxenstored[-_]\*|vxenstored[\w.-]*\*[\w.*-]*\.(deb|rpm|tar\.gz)")
 
 
 def third_party_sign(name):
