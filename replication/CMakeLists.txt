@@ -1,6 +1,7 @@
 vxs_library(vxs_replication
   SOURCES
     copies/copies.cc
+    etcd/departures.cc
     etcd/discovery.cc
     pool/members.cc
     journal/journal_chunks.cc

@@ -21,23 +21,6 @@ std::string format_etcd_url(const EtcdUrl& url) {
   return (url.tls ? "https://" : "http://") + url.target;
 }
 
-std::vector<std::uint64_t> voting_member_ids(const EtcdMembership& membership) {
-  std::vector<std::uint64_t> ids;
-  for (const EtcdMember& member : membership.members) {
-    if (!member.is_learner) ids.push_back(member.id);
-  }
-  return ids;
-}
-
-/// --force-new-cluster keeps the cluster's ID, but only one of its members.
-bool are_separate(const EtcdMembership& a, const EtcdMembership& b) {
-  if (is_same_cluster(a, b)) return false;
-  const auto is_shared = [voters = voting_member_ids(b)](std::uint64_t id) {
-    return std::ranges::count(voters, id) > 0;
-  };
-  return a.cluster != b.cluster || std::ranges::count_if(voting_member_ids(a), is_shared) <= 1;
-}
-
 std::string describe_views(const ClusterView& a, const ClusterView& b) {
   if (a.membership.cluster != b.membership.cluster) {
     return fmt::format("{} is in cluster {:x}, but {} is in cluster {:x}", a.url.target,
@@ -77,8 +60,24 @@ Result<EtcdUrl> parse_etcd_url(std::string_view url, bool insecure) {
   return EtcdUrl{std::move(target), tls};
 }
 
+std::vector<std::uint64_t> voting_member_ids(const EtcdMembership& membership) {
+  std::vector<std::uint64_t> ids;
+  for (const EtcdMember& member : membership.members) {
+    if (!member.is_learner) ids.push_back(member.id);
+  }
+  return ids;
+}
+
 bool is_same_cluster(const EtcdMembership& a, const EtcdMembership& b) {
   return a.cluster == b.cluster && voting_member_ids(a) == voting_member_ids(b);
+}
+
+bool are_separate(const EtcdMembership& a, const EtcdMembership& b) {
+  if (is_same_cluster(a, b)) return false;
+  const auto is_shared = [voters = voting_member_ids(b)](std::uint64_t id) {
+    return std::ranges::count(voters, id) > 0;
+  };
+  return a.cluster != b.cluster || std::ranges::count_if(voting_member_ids(a), is_shared) <= 1;
 }
 
 Result<ClusterView> choose_cluster(std::span<const ClusterView> views, std::size_t seeds,

@@ -37,8 +37,13 @@ struct ClusterView {
   EtcdMembership membership;
 };
 
+/// Returns the IDs of the members, except learners.
+[[nodiscard]] std::vector<std::uint64_t> voting_member_ids(const EtcdMembership& membership);
 /// Returns whether the cluster IDs and the voting members are equal.
 [[nodiscard]] bool is_same_cluster(const EtcdMembership& a, const EtcdMembership& b);
+/// Returns whether these are two clusters, rather than one before and after a change of members.
+/// --force-new-cluster keeps the cluster's ID, but only one of its members.
+[[nodiscard]] bool are_separate(const EtcdMembership& a, const EtcdMembership& b);
 
 /// Returns the view that most members share, and of those the one with the most members. Ignores
 /// one-member clusters if there are several seeds, and other cluster IDs while `previous_cluster`

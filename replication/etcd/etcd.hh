@@ -115,7 +115,7 @@ struct EtcdHealth {
 
 /// The clusters that a host can reach.
 struct ClusterSurvey {
-  std::optional<Error> conflict{};         ///< set if there are several
+  std::optional<Error> conflict{};         ///< set if there are several, or a member has departed
   std::vector<std::string> unused_urls{};  ///< one URL of each cluster that the client does not use
 };
 

@@ -5,11 +5,13 @@
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
+#include <filesystem>
 #include <future>
 #include <set>
 #include <utility>
 
 #include "etcd.grpc.pb.h"
+#include "replication/etcd/departures.hh"
 #include "replication/grpc/endpoints.hh"
 #include "replication/grpc/member_metrics.hh"
 #include "replication/grpc/peer_probe.hh"
@@ -190,20 +192,33 @@ class Client final : public Etcd {
         (endpoints_.contains(*url) ? awaited : outsiders).push_back(*url);
     }
     watch_outsiders(outsiders);
-    const auto compare = [this](std::vector<ClusterView> views) {
-      if (outsiders_)
-        std::ranges::move(outsiders_->latest_views(endpoints_.patience()),
-                          std::back_inserter(views));
-      return compare_clusters(views, endpoints_.cluster());
-    };
     ClusterSurvey result = compare(endpoints_.latest_views(endpoints_.patience(), awaited));
     // One of the member lists may be a few seconds old.
     if (result.conflict && result.conflict->kind == Error::Kind::kIo)
       result = compare(endpoints_.survey());
+    if (!result.conflict && !options_.endpoint_cache.empty()) {
+      const auto intact = check_departures(clusters_file(), endpoints_.cluster());
+      if (!intact) result.conflict = intact.error();
+    }
     return result;
   }
 
  private:
+  [[nodiscard]] std::string clusters_file() const {
+    return std::filesystem::path(options_.endpoint_cache).replace_filename("etcd-clusters");
+  }
+
+  /// Compares the endpoints' `views` and those of the outsiders, and records any departures.
+  ClusterSurvey compare(std::vector<ClusterView> views) {
+    if (outsiders_)
+      std::ranges::move(outsiders_->latest_views(endpoints_.patience()), std::back_inserter(views));
+    ClusterSurvey result = compare_clusters(views, endpoints_.cluster());
+    if (options_.endpoint_cache.empty()) return result;
+    const auto recorded = record_departures(clusters_file(), views, options_.insecure);
+    if (!recorded && result.conflict) result.conflict->message += "; " + recorded.error().message;
+    return result;
+  }
+
   /// Starts to probe URLs that are not among the endpoints.
   void watch_outsiders(const std::vector<EtcdUrl>& urls) {
     if (urls == outsider_urls_) return;

@@ -64,8 +64,8 @@ struct LockView {
 /// Returns the URLs at which the pool's hosts run etcd. After a restore, they include servers that
 /// the cluster does not list.
 [[nodiscard]] Result<std::vector<std::string>> read_etcd_urls(Etcd& etcd);
-/// Fails if this host can reach two clusters, which could each grant the same lock. See
-/// compare_clusters() for that error.
+/// Fails if this host can reach two clusters, which could each grant the same lock, or has seen a
+/// member depart for another one. See compare_clusters() and check_departures() for those errors.
 [[nodiscard]] Result<void> check_one_cluster(Etcd& etcd);
 /// Adds a hint to a kIo error that has none.
 [[nodiscard]] Error with_outage_advice(Error error);

@@ -70,6 +70,39 @@ class LockFaults(PoolTest):
         self.join(a, "host-b")
         a.refuses(lock(1), "in use by vm1 on host-b")
 
+    def test_old_cluster_stays_blocked_while_the_restored_one_is_silent(self):
+        a, b, c = self.a, self.boot("host-b"), self.boot("host-c")
+        for host in (b, c):
+            self.join(a, host.name)
+        c.wait_for("vxenstored-replicate lock ready; echo ready", "^ready")
+        for host in (b, c):
+            host.power_off()
+        a.check("vxs pool restore --local")
+        # Only host-c's service sees the restored cluster, and the old one has no quorum yet.
+        c.power_on()
+        a.wait_for("vxs pool status", "host-c is running")
+
+        a.check("kill -STOP $(</run/vxenstored-etcd.pid)")
+        b.power_on()
+        self.expect_blocked(c)
+        a.power_off()
+        c.power_off()
+        c.power_on()
+        self.expect_blocked(c)
+        c.wait_for("vxs pool status", r"was\s+last\s+seen")
+        self.assertIn("without a lock", c.check(f"{lock(2)} --timeout 1s --override"))
+
+        # The advice for a restored cluster that can never return.
+        b.power_off()
+        c.check("vxs pool restore --local")
+        for host in (a, b):
+            c.check(f"vxs pool release {host.name} --already-fenced")
+        c.check(lock(1))
+
+    def expect_blocked(self, host):
+        result = host.wait_for(f"{lock(1)} --timeout 1s", "^disk=|10.0.0.1:2379 was last seen in another cluster")
+        self.assertNotEqual(result.returncode, 0, "the old cluster has granted a lock")
+
 
 if __name__ == "__main__":
     isolate()
