@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "replication/locks/fields.hh"
+#include "replication/etcd/fields.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/read_text.hh"
 #include "store/base/replace_file.hh"

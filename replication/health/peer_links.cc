@@ -7,8 +7,8 @@
 #include <set>
 #include <vector>
 
+#include "replication/etcd/fields.hh"
 #include "replication/health/etcd_checks.hh"
-#include "replication/locks/fields.hh"
 #include "replication/locks/heartbeat.hh"
 
 namespace vxs::replication {

@@ -6,7 +6,7 @@
 #include <ctime>
 #include <span>
 
-#include "replication/locks/fields.hh"
+#include "replication/etcd/fields.hh"
 #include "replication/vms/pool_reader.hh"
 
 namespace vxs::replication {

@@ -6,7 +6,7 @@
 #include <array>
 #include <future>
 
-#include "replication/locks/fields.hh"
+#include "replication/etcd/fields.hh"
 
 namespace vxs::replication {
 namespace {

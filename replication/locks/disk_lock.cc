@@ -7,7 +7,7 @@
 #include <ctime>
 #include <random>
 
-#include "replication/locks/fields.hh"
+#include "replication/etcd/fields.hh"
 
 namespace vxs::replication {
 namespace {

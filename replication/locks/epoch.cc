@@ -7,8 +7,8 @@
 
 #include <algorithm>
 
+#include "replication/etcd/fields.hh"
 #include "replication/locks/disk_lock.hh"
-#include "replication/locks/fields.hh"
 
 namespace vxs::replication {
 namespace {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "replication/locks/fields.hh"
+#include "replication/etcd/fields.hh"
 #include "replication/pool/members.hh"
 
 namespace vxs::replication {

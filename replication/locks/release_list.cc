@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <map>
 
-#include "replication/locks/fields.hh"
+#include "replication/etcd/fields.hh"
 
 namespace vxs::replication {
 
