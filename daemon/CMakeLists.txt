@@ -1,5 +1,4 @@
-# Configuration, logging and process set-up, which all programs share.
-vxs_library(vxs_runtime
+vxs_library(vxs_config
   SOURCES
     config/config.cc
     config/config_files.cc
@@ -9,6 +8,11 @@ vxs_library(vxs_runtime
     config/salvage.cc
     config/settings.cc
     config/values.cc
+  LINK vxs_base vxs_cli11 vxs_protocol)
+
+# Logging and process set-up, which all programs share.
+vxs_library(vxs_runtime
+  SOURCES
     process/crash_record.cc
     process/daemonize.cc
     process/directories.cc
@@ -36,7 +40,7 @@ vxs_library(vxs_runtime
     confinement/landlock.cc
     confinement/system_calls.cc
     confinement/user.cc
-  LINK vxs_base vxs_cli11 vxs_protocol PkgConfig::libevent_core PkgConfig::libseccomp)
+  LINK vxs_config PkgConfig::libevent_core PkgConfig::libseccomp)
 
 vxs_library(vxs_client
   SOURCES
@@ -54,6 +58,8 @@ vxs_library(vxs_client_query
     client/query/open_store.cc
     client/query/queries.cc
   LINK vxs_client vxs_conventions PkgConfig::xenstore)
+
+vxs_optimise_less(vxs_client vxs_client_query vxs_config)
 
 vxs_library(vxs_xen
   SOURCES

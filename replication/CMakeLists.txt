@@ -73,6 +73,9 @@ vxs_executable(vxenstored-copy
     copies/worker/source.cc
   LINK vxs_history_writer vxs_runtime)
 
+# The programs of a pool spend their time in gRPC, vxs_history and vxs_journal.
+vxs_optimise_less(vxenstored-copy vxs_replication)
+
 # The etcd client and the program need gRPC.
 if(NOT gRPC_FOUND)
   return()
@@ -128,6 +131,7 @@ vxs_executable(vxenstored-replicate
   LINK vxs_replication_grpc)
 add_dependencies(vxenstored-replicate vxenstored-copy)
 set_target_properties(vxenstored-replicate PROPERTIES VXS_USES_GRPC ON)
+vxs_optimise_less(vxenstored-replicate vxs_replication_grpc)
 
 # In a build tree, vxs finds the set-up program here.
 file(REAL_PATH ${CMAKE_CURRENT_BINARY_DIR} binary_dir)

@@ -32,6 +32,7 @@ set_source_files_properties(${version} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 vxs_library(vxs_cli11
   SOURCES base/cli11/cli11.cc
   LINK CLI11::CLI11)
+vxs_optimise_less(vxs_cli11)
 
 vxs_library(vxs_tree
   SOURCES

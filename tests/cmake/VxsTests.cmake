@@ -36,10 +36,6 @@ target_precompile_headers(vxs_test_precompiled PRIVATE ${CMAKE_CURRENT_LIST_DIR}
 
 # Optimising test code takes longer than it saves when the tests run. Use the dev preset to debug it.
 set(VXS_TEST_OPTIONS -O0 $<$<NOT:$<CONFIG:Debug>>:-g0>)
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  # Postpone garbage collection (KiB). The largest programs need about the same memory either way.
-  list(APPEND VXS_TEST_OPTIONS --param=ggc-min-heapsize=524288)
-endif()
 target_compile_options(vxs_test_precompiled PRIVATE ${VXS_TEST_OPTIONS})
 
 # vxs_compile_quickly(TARGET): uses these options and the precompiled header.

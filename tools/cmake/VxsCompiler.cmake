@@ -4,6 +4,11 @@
 add_compile_options(-ffunction-sections -fdata-sections)
 add_link_options(LINKER:--gc-sections LINKER:--as-needed)
 
+if(CMAKE_UNITY_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  # Postpone garbage collection (KiB). The largest units need about the same memory either way.
+  add_compile_options(--param=ggc-min-heapsize=524288)
+endif()
+
 find_program(VXS_CCACHE ccache)
 if(NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
   # Huge pages make the compilers a tenth faster.

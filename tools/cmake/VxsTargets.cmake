@@ -35,6 +35,17 @@ function(vxs_executable name)
   target_link_libraries(${name} PRIVATE vxs_flags ${arg_LINK})
 endfunction()
 
+# vxs_optimise_less(TARGET...)
+#
+# Compiles code that is never hot with -O1 instead of -O2, which saves a quarter of the time. This
+# applies to the packages too, so that the tests run the code that ships.
+function(vxs_optimise_less)
+  string(TOUPPER "${CMAKE_BUILD_TYPE}" type)
+  if("${CMAKE_CXX_FLAGS} ${CMAKE_CXX_FLAGS_${type}}" MATCHES "-O[23]")
+    set_property(TARGET ${ARGN} APPEND PROPERTY COMPILE_OPTIONS -O1)
+  endif()
+endfunction()
+
 # The output of protoc. Tools that parse the sources, such as clang-tidy and clangd, need it.
 add_custom_target(generated_headers)
 

@@ -63,6 +63,24 @@ vxs_library(vxs_tool
     selection/node_filter.cc
     selection/operands.cc
     selection/selection.cc
+    health/health_snapshot.cc
+    health/history_reach.cc
+    health/metrics_text.cc
+    health/problems.cc
+    health/restart_advice.cc
+    health/usage_format.cc
+    web/access.cc
+    web/command_response.cc
+    web/listen.cc
+    web/metrics_server.cc
+    web/query.cc
+    web/server.cc
+    web/xen_tables.cc
+  LINK vxs_client_query vxs_history vxs_report_archive vxs_transactions vxs_web_assets
+    PkgConfig::libevent_extra)
+
+vxs_library(vxs_diagnosis
+  SOURCES
     diagnosis/model/device_record.cc
     diagnosis/model/device_rules.cc
     diagnosis/model/diagnosis.cc
@@ -86,21 +104,7 @@ vxs_library(vxs_tool
     pool/itinerary.cc
     pool/itinerary_format.cc
     pool/vm_search.cc
-    health/health_snapshot.cc
-    health/history_reach.cc
-    health/metrics_text.cc
-    health/problems.cc
-    health/restart_advice.cc
-    health/usage_format.cc
-    web/access.cc
-    web/command_response.cc
-    web/listen.cc
-    web/metrics_server.cc
-    web/query.cc
-    web/server.cc
-    web/xen_tables.cc
-  LINK vxs_client_query vxs_history vxs_report_archive vxs_transactions vxs_web_assets
-    PkgConfig::libevent_extra)
+  LINK vxs_tool)
 
 vxs_library(vxs_report
   SOURCES
@@ -109,14 +113,18 @@ vxs_library(vxs_report
     report/message_filter.cc
     report/scope.cc
     report/tree_filter.cc
-  LINK vxs_tool)
+  LINK vxs_diagnosis)
 
-vxs_executable(vxs
+vxs_library(vxs_cli
   SOURCES
     cli/command_line.cc
     cli/help.cc
     cli/shared_options.cc
     cli/suggestion.cc
+  LINK vxs_tool)
+
+vxs_executable(vxs
+  SOURCES
     commands/blame.cc
     commands/diff.cc
     commands/diff_starts.cc
@@ -152,8 +160,11 @@ vxs_executable(vxs
     commands/web.cc
     commands/why.cc
     main.cc
-  LINK vxs_history_writer vxs_ingest vxs_migration vxs_report vxs_tool)
+  LINK vxs_cli vxs_diagnosis vxs_history_writer vxs_ingest vxs_migration vxs_report)
 set_target_properties(vxs PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tools)
+
+# Queries spend their time in vxs_history and its libraries.
+vxs_optimise_less(vxs vxs_cli vxs_diagnosis vxs_ingest vxs_report vxs_report_archive vxs_tool)
 
 # commands/git.cc includes this script as a string, so that vxs also works without being installed.
 set(script ${PROJECT_SOURCE_DIR}/systemd/git-as-owner)

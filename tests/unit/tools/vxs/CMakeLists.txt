@@ -8,7 +8,7 @@ vxs_test(vxs_test
     diagnosis/vm_rules_test.cc
     graph_layout_test.cc
     web/server_test.cc
-  LINK vxs_tool vxs_test_support
+  LINK vxs_diagnosis vxs_test_support
   LABELS sanitize)
 
 vxs_test(ingest_test
