@@ -1,5 +1,6 @@
 // Interposes libc's file functions. Xen's files in /proc and /dev are emulated, and its directories
 // under /var are redirected to the private directory FAKEXEN_RUNDIR.
+#include <dirent.h>
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <sys/mman.h>
@@ -50,6 +51,13 @@ std::string redirect_path(const char* path) {
     return std::string(rundir).append(prefix.to).append(suffix);
   }
   return std::string(view);
+}
+
+// The oxenstored of Xen 4.20 lists and loads its plugins at their installed path, even if its
+// package was only unpacked in FAKEXEN_ROOT.
+std::string redirect_plugin(const std::string& path) {
+  const char* root = std::getenv("FAKEXEN_ROOT");
+  return root != nullptr && path.starts_with("/usr/lib/xen-") ? root + path : path;
 }
 
 // Callers keep the result, because the benchmark would charge each lookup to the daemon.
@@ -146,6 +154,16 @@ FILE* fopen(const char* path, const char* mode) {
 FILE* fopen64(const char* path, const char* mode) {
   static const auto real = real_function<FopenFunction>("fopen64");
   return intercept_fopen(real, path, mode);
+}
+
+DIR* opendir(const char* path) {
+  static const auto real = real_function<DIR*(const char*)>("opendir");
+  return real(redirect_plugin(path).c_str());
+}
+
+void* dlopen(const char* path, int flags) noexcept {
+  static const auto real = real_function<void*(const char*, int)>("dlopen");
+  return real(path == nullptr ? nullptr : redirect_plugin(path).c_str(), flags);
 }
 
 int mkdir(const char* path, mode_t mode) noexcept {

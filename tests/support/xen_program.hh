@@ -4,22 +4,26 @@
 #include <glob.h>
 
 #include <string>
+
+#include "tests/support/daemon_ready.hh"
 #include "tests/support/prerequisites.hh"
 
 namespace vxs::support {
 
-/// Returns the path of a program, such as /usr/lib/xen-4.17/bin/xenstored. Picks the oldest version
-/// if several are installed. Skips the test if there is none (prerequisites.hh).
+/// Returns the path of a program, such as /usr/lib/xen-4.17/bin/xenstored, from the oldest
+/// installed version, or else from the package that tools/check has unpacked. Skips the test if
+/// there is none (prerequisites.hh).
 inline std::string xen_program(const std::string& name) {
-  const std::string pattern = "/usr/lib/xen-4.*/bin/" + name;
+  const std::string pattern =
+      "{," + required_env("VXS_BUILD_DIR") + "/xen-utils}/usr/lib/xen-4.*/bin/" + name;
   glob_t found{};
-  if (::glob(pattern.c_str(), 0, nullptr, &found) != 0) missing_package("xen-utils");
+  if (::glob(pattern.c_str(), GLOB_BRACE, nullptr, &found) != 0) missing_package("xen-utils");
   std::string path = found.gl_pathv[0];
   ::globfree(&found);
   return path;
 }
 
-/// Skips the test unless those programs are installed.
+/// Skips the test unless those programs are available.
 inline void require_xen_utils() { (void)xen_program("xenstored"); }
 
 }  // namespace vxs::support

@@ -100,6 +100,10 @@ TEST(AcceptsStateStream, H4_RequiresBinaryThatMentionsStateDump) {
         std::string("/usr/sbin/xenstored"), std::string("/usr/sbin/oxenstored")}) {
     EXPECT_FALSE(accepts_stream(other)) << other;
   }
+}
+
+TEST(InstalledDaemons, IncludeThePackagedDaemon) {
+  support::require_package("xen-utils", "ls /usr/lib/xen-4.*/bin/xenstored");
   EXPECT_NE(installed_daemons().find(support::xen_program("xenstored")), std::string::npos);
 }
 
