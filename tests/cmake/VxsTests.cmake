@@ -3,18 +3,20 @@
 # Test programs, helper programs and preloaded libraries. See tests/support/helper_path.hh.
 set(VXS_TEST_BIN ${PROJECT_BINARY_DIR}/tests/bin)
 
-# Every test has the label of one tier, which its directory sets in VXS_TIER. It may also have the
-# labels `sanitize` (CI runs it under ASan) and `threads` (under TSan), or `sanitize_long` and
-# `threads_long` (only `tests/long asan tsan` does), and `guest_input` (tools/dev/coverage runs it).
-# A plain tools/check also runs the system tests that have the label `pool`.
+# Every test has the label of one tier, which its directory sets in VXS_TIER. The other labels are:
+#
+#   default        A plain tools/check runs it. labels.cmake adds this label.
+#   pool           A plain tools/check runs it if gRPC and etcd are available.
+#   sanitize       It tests code that guests reach, so CI runs it under ASan and UBSan.
+#   sanitize_long  Only `tests/long asan` does that.
+#   threads        `tests/long tsan` runs it under TSan.
+#   guest_input    tools/dev/coverage runs it.
+#
 # The target LABEL_tests builds the programs that the tests with that label need.
-foreach(label unit integration crash system bench lint sanitize sanitize_long threads threads_long
-    guest_input pool)
+foreach(label unit integration crash system bench lint default pool sanitize sanitize_long threads
+    guest_input)
   add_custom_target(${label}_tests)
 endforeach()
-# What tools/check runs by default.
-add_custom_target(default_tests)
-add_dependencies(default_tests unit_tests integration_tests crash_tests lint_tests pool_tests)
 
 set(VXS_TEST_ENVIRONMENT VXS_BUILD_DIR=${PROJECT_BINARY_DIR} VXS_SOURCE_DIR=${PROJECT_SOURCE_DIR}
   PYTHONPATH=${PROJECT_SOURCE_DIR}/tests/support VXS_REPOSITORY=)
@@ -95,6 +97,7 @@ endfunction()
 set(VXS_TEST_TIMEOUT 1500)
 
 include(${CMAKE_CURRENT_LIST_DIR}/cost.cmake)
+include(${CMAKE_CURRENT_LIST_DIR}/labels.cmake)
 
 # vxs_add_test(NAME COMMAND argument... [RUNS target...] [LABELS label...]
 #              [ENVIRONMENT name=value...] [PROPERTIES name value...])
@@ -106,7 +109,7 @@ function(vxs_add_test name)
   if(NOT VXS_TIER)
     message(FATAL_ERROR "cannot add the test ${name}: its directory does not set VXS_TIER")
   endif()
-  set(labels ${VXS_TIER} ${arg_LABELS})
+  vxs_test_labels(labels ${name} ${VXS_TIER} ${arg_LABELS})
   set(environment ${VXS_TEST_ENVIRONMENT} ${arg_ENVIRONMENT})
   vxs_test_cost(cost ${name} ${VXS_TIER})
   add_test(NAME ${name} COMMAND ${arg_COMMAND})
@@ -141,7 +144,7 @@ function(vxs_test name)
     LINK ${arg_LINK} vxs_default_paths GTest::gtest_main
     RUNS ${arg_RUNS})
 
-  set(labels ${VXS_TIER} ${arg_LABELS})
+  vxs_test_labels(labels ${name} ${VXS_TIER} ${arg_LABELS})
   foreach(label ${labels})
     add_dependencies(${label}_tests ${name})
   endforeach()

@@ -3,7 +3,7 @@
 
 # vxs_test_cost(VARIABLE TEST TIER)
 function(vxs_test_cost variable test tier)
-  # The tiers, and then the default tests that take more than about 15 s.
+  # The tiers, and then the other tests that take more than about 15 s.
   set(order unit lint integration crash bench system
     abuse_test.Guests/Flood
     abuse_test.SmallRun

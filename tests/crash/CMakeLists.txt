@@ -37,7 +37,7 @@ vxs_test(app_crash_test
     stopped_rings_test.cc
   LINK vxs_fake_replicator vxs_guest_modes vxs_test_history vxs_test_session
   RUNS crash_at_start failing_disk fakexen other_boot planted_bug vxenstored
-  LABELS sanitize threads
+  LABELS sanitize_long threads
   TSAN_ONLY DiskFault.* FailingDiskTest.* HistoryFault.*
     */PreservedClients.* PreservedDiskFault.* StoppedRings.*
     CrashDuringClose.* DamagedSession.* HistoryCrash.* PoisonRequest.* RapidRestarts.* Shutdown.*
@@ -63,4 +63,4 @@ vxs_test_program(swap_soak
   SOURCES swap_soak.cc
   LINK vxs_preserved_clients vxs_cli11
   RUNS fakexen vxenstored)
-vxs_add_test(swap_soak COMMAND swap_soak --swaps 12 LABELS sanitize)
+vxs_add_test(swap_soak COMMAND swap_soak --swaps 12 LABELS sanitize_long)

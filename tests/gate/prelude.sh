@@ -49,9 +49,10 @@ on_hosts() {
     --package "$build/long/packages-$1"/vxenstored_*.deb "${@:3}"
 }
 
-# sanitize PRESET LABEL: runs the tests that have the label, with or without the suffix _long.
+# sanitize PRESET LABEL...: runs the tests that have one of the labels.
 sanitize() {
+  local labels=("${@:2}")
   configure "$1"
-  compile "$1" "$2"_{,long_}tests
-  tools/dev/run-ctest --strict "build-$1" -L "^$2" -j $(($(nproc) + 3))
+  compile "$1" "${labels[@]/%/_tests}"
+  tools/dev/run-ctest --strict "build-$1" -L "^($(IFS='|' && echo "${labels[*]}"))\$" -j $(($(nproc) + 3))
 }

@@ -34,12 +34,12 @@ POOL_REST = sorted({path.stem for path in (ROOT / "tests/system/host/pool-scenar
 SUITES = [
     # It installs the packages of all suites, because concurrent runs of apt fail.
     Suite("tools", "platform", 2, BOTH, "Install the compilers, emulators and other tools",
-          """for list in {build,check,analysis,replication,web,xen,host,arm64_xen}_packages \
+          """for list in {build,optional,analysis,replication,web,xen,host,arm64_xen}_packages \
                {static,package,rpm,release}_packages; do
                list+='[@]'
                wanted+=("${!list}")
              done
-             install_missing "${wanted[@]}" systemd-container iproute2 podman runc
+             install_missing "${wanted[@]}" systemd-container podman runc
              tools/dev/promtool --download""", needs=()),
     Suite("build", "platform", 12, BOTH, "Build all programs and tests",
           "configure release -DVXS_STATIC=ON; compile release", needs=("tools",)),
@@ -62,7 +62,7 @@ SUITES = [
           on_pool(["--resume", *POOL_STORAGE]), needs=("pool",), locks="hosts-12"),
     Suite("load", "soak", 10, ALONE, "Run the default tests under CPU and disk load (runs: {})",
           """unset VXS_SEED
-             VXS_QUICK=1 tests/under_load $size "$build" -L '^(unit|integration|crash|lint|pool)$'""", 1),
+             VXS_QUICK=1 tests/under_load $size "$build" -L '^(default|pool)$'""", 1),
     Suite("bookworm", "platform", 8, BOTH,
           "Run both README commands on a new Debian 12, with a container's privileges",
           "tests/system/packages/on_debian --new --ccache --as container bookworm"),
@@ -70,8 +70,12 @@ SUITES = [
           """old=${VXS_OLD_BUILD_DIR:-$(tests/integration/daemon/update/releases/build-old "$build")}
              echo "$old" >"$build/long/old-release"
           """),
+    Suite("ctest", "platform", 25, BOTH, "Run every ctest test with its full workload",
+          'unset VXS_SEED; tools/dev/run-ctest --strict "$build" -j $(($(nproc) + 3))'),
+    Suite("current", "platform", 3, BOTH, "Compile against current fmt, spdlog, protobuf and gRPC",
+          "tools/dev/check-current", needs=("tools",)),
     Suite("asan", "platform", 28, BOTH, "Run all tests that support ASan and UBSan",
-          "sanitize asan sanitize", needs=("tools",)),
+          "sanitize asan sanitize sanitize_long", needs=("tools",)),
     Suite("tsan", "platform", 7, BOTH, "Run all tests that support TSan",
           "sanitize tsan threads", needs=("tools",)),
     Suite("tidy", "platform", 7, BOTH, "Run clang-tidy on every product source",

@@ -30,7 +30,7 @@ vxs_add_test(sleeps COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/slee
 # The summary of tools/check reports the skipped tests.
 vxs_add_test(run_ctest COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/run_ctest_test.py)
 
-# tools/check tests pools if it can, starts no service, and otherwise reports what is missing.
+# tools/check tests pools if it can, installs no service, and otherwise reports what is missing.
 vxs_add_test(check_setup COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/check_setup_test.py)
 
 # The scripts that run on a Xen host avoid the constructs that bash 4.2 lacks.
@@ -40,6 +40,6 @@ vxs_add_test(old_bash COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/ol
 vxs_add_test(quickstart_setup
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/quickstart_setup_test.py)
 
-# The release gate resumes, reports failures and fits into eight hours.
+# The release gate resumes and reports failures.
 vxs_add_test(gate COMMAND env PYTHONPATH=${PROJECT_SOURCE_DIR}/tests/gate
   /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/gate_test.py)

@@ -3,18 +3,21 @@
 import pathlib
 import shutil
 import subprocess
+import sys
 import tempfile
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 FAKES = {
     "bin/apt-get": """case "$*" in *$UNAVAILABLE*) exit 100 ;; esac
-                      echo "apt-get $*"
+                      echo "apt-get $*"; echo "$*" >>"$PATH/../apt"
                       case "$*" in download*) : >etcd.deb ;; *grpc*) : >has-grpc ;; esac""",
-    "bin/dpkg-deb": 'mkdir -p usr/bin; for name in etcd etcdctl; do ln -s "$(command -v id)" usr/bin/$name; done',
+    "bin/dpkg-deb": """mkdir -p usr/bin usr/lib/xen-4.17
+                       for name in etcd etcdctl; do ln -s "$(command -v id)" usr/bin/$name; done""",
+    "bin/dpkg-query": "echo 4.17.5-1",
+    "bin/cmake": 'echo "[ 50%] Building"; echo "compiler output"; [ "$1" != --build ] || eval "$COMPILER"',
     "bin/ctest": "[ ! -e has-grpc ] || echo pool_failover",
     "bin/id": "echo 0",
-    "tools/dev/build.sh": "require_programs() { :; }; configure() { :; }; compile() { :; }",
     "tools/dev/promtool": "",
     "tools/dev/run-ctest": 'echo "ctest quick=$VXS_QUICK $*"; exit $CTEST_STATUS',
 }
@@ -25,10 +28,13 @@ class CheckSetup(unittest.TestCase):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(dir="/var/tmp")))
         for name, script in FAKES.items():
             self.add(name, script)
-        for name in ("tools/check", "tools/dev/packages.sh"):
+        for name in ("tools/check", "tools/dev/build.sh", "tools/dev/packages.sh"):
             shutil.copy(ROOT / name, self.root / name)
-        for name in "dirname env grep ln mkdir mktemp nproc rm sed tr".split():
+        with open(self.root / "tools/dev/build.sh", "a") as script:
+            script.write("require_programs() { :; }; job_memory=64")
+        for name in "cat dirname env fmt getconf grep ln mkdir mktemp mv nproc rm sed tail tee tr".split():
             (self.root / "bin" / name).symlink_to(shutil.which(name))
+        (self.root / "bin/python3").symlink_to(sys.executable)
 
     def add(self, name, script=""):
         path = self.root / name
@@ -36,18 +42,42 @@ class CheckSetup(unittest.TestCase):
         path.write_text(f"#!/bin/sh\n{script}\n")
         path.chmod(0o755)
 
-    def check(self, *arguments, unavailable="nothing", ctest_status=0, status=0):
-        environment = {"PATH": self.root / "bin", "UNAVAILABLE": unavailable, "CTEST_STATUS": str(ctest_status)}
+    def check(self, *arguments, unavailable="nothing", compiler="", ctest_status=0, status=0):
+        environment = {"PATH": self.root / "bin", "UNAVAILABLE": unavailable, "COMPILER": compiler,
+                       "CTEST_STATUS": str(ctest_status)}
         result = subprocess.run([self.root / "tools/check", *arguments], env=environment,
                                 capture_output=True, text=True)
         self.assertEqual(result.returncode, status, result.stderr)
         return result.stdout
 
-    def test_pools_are_tested_without_installing_etcd(self):
+    def installed(self):
+        commands = [line.split() for line in (self.root / "apt").read_text().splitlines()]
+        return {word for verb, *words in commands if verb == "install" for word in words if word[0] != "-"}
+
+    def test_pools_are_tested_with_an_unpacked_etcd(self):
         output = self.check()
-        self.assertRegex(output, "ctest quick=1 .*pool")
-        self.assertNotRegex(output, "install .*etcd|not tested")
-        self.assertNotIn("download", self.check())
+        self.assertRegex(output, "(?s)Unpacking .*etcd.*ctest quick=1 .*pool")
+        self.assertNotIn("not tested", output)
+        self.assertNotIn("Unpacking", self.check())
+
+    def test_only_libraries_and_build_tools_are_installed(self):
+        self.check()
+        self.assertEqual({name for name in self.installed() if not name.endswith("-dev")},
+                         {"cmake", "g++", "git", "mold", "ninja-build", "pkg-config", "protobuf-compiler",
+                          "protobuf-compiler-grpc", "python3", "xenstore-utils"})
+
+    def test_output_of_apt_and_the_compiler_is_logged(self):
+        self.assertNotRegex(self.check(), "apt-get|compiler output")
+        self.assertRegex((self.root / "build/check.log").read_text(), "(?s)apt-get.*compiler output")
+
+    def test_failed_build_shows_its_errors(self):
+        output = self.check(compiler="echo 'a.cc: error'; exit 1", status=1)
+        self.assertIn("a.cc: error", output)
+        self.assertNotIn("ctest", output)
+
+    def test_strict_build_limits_the_memory(self):
+        self.check("--strict")
+        self.assertIn("limit is 64 MiB", self.check("--strict", compiler="python3 -c '[1] * 10**7'", status=1))
 
     def test_existing_etcd_is_used(self):
         self.add("bin/etcd")
@@ -58,8 +88,8 @@ class CheckSetup(unittest.TestCase):
 
     def check_without(self, package):
         output = self.check(unavailable=package)
-        self.assertRegex(output, "apt-get install .*libgtest-dev")
-        self.assertIn("(unit|integration|crash|lint)", output)
+        self.assertIn("libgtest-dev", self.installed())
+        self.assertIn("(default)", output)
         self.assertRegex(output, f"Pools were not tested.*\nhint: .*{package}")
         self.check(unavailable=package, ctest_status=1, status=1)
         self.check("--strict", unavailable=package, status=1)
@@ -70,8 +100,11 @@ class CheckSetup(unittest.TestCase):
     def test_without_etcd(self):
         self.check_without("etcd-server")
 
-    def test_ci_runs_the_full_size(self):
-        self.assertIn("ctest quick= ", self.check("tests"))
+    def test_all_stages_run_after_a_failure(self):
+        self.add("tests/system/xen/run", "exit 1")
+        self.add("tools/dev/lint")
+        self.assertRegex(self.check("--all", status=1),
+                         r"(?s)ctest .* build-asan .*xen .* FAILED.*lint .* ok.*ctest .* --strict build --parallel")
 
 
 unittest.main()

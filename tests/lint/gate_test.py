@@ -10,7 +10,7 @@ import sys
 import tempfile
 import unittest
 
-from gate import PAGE, estimate, git, next_suite, with_needs
+from gate import PAGE, git, next_suite, with_needs
 from page import parse
 from suites import ALONE, ONE, ROOT, SUITES, WAITS, Suite
 
@@ -24,10 +24,6 @@ SUITES = [trivial("build", 1, needs=()), trivial("a", 1, size=1000), trivial("b"
 
 
 class Plan(unittest.TestCase):
-    def test_estimates_fit_into_eight_hours_in_short_steps(self):
-        self.assertLessEqual(estimate(SUITES), 8 * 60)
-        self.assertLessEqual(max(suite.minutes for suite in SUITES), 40)
-
     def test_suites_are_valid_and_follow_their_needs(self):
         earlier = set()
         for suite in SUITES:

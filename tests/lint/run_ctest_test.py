@@ -31,7 +31,14 @@ class RunCtest(unittest.TestCase):
         self.assertEqual(run("SKIP: requires 4 KiB pages\n", "--strict").returncode, 0)
 
     def test_failure_is_reported(self):
-        self.assertEqual(run("", status=1).returncode, 1)
+        result = run("the cause\n", "--progress=2", status=1)
+        self.assertEqual(result.returncode, 1)
+        self.assertRegex(result.stdout, r"(?s)^1/1 Test #1: a .*Failed.*the cause.*0% tests passed")
+
+    def test_passed_test_appears_only_in_the_progress(self):
+        result = run("", "--progress=2")
+        self.assertRegex(result.stderr, r"^\[100%\] .* Passed")
+        self.assertRegex(result.stdout, r"^\s*Skipped test cases: 0")
 
 
 unittest.main()

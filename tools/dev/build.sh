@@ -50,13 +50,48 @@ configure() {
   cmake --preset "$@" -G "$generator" --log-level WARNING
 }
 
-# compile PRESET [TARGET...]: runs one compiler for each CPU and each 2 GiB of memory, unless
+# The memory that one compilation may need, in MiB.
+job_memory=1792
+
+# compile PRESET [TARGET...]: runs one compiler for each CPU, as far as the memory allows, unless
 # CMAKE_BUILD_PARALLEL_LEVEL is set.
 compile() {
   local memory limit jobs
   memory=$(($(getconf _PHYS_PAGES) * $(getconf PAGESIZE)))
   limit=$(grep -sx '[0-9]*' /sys/fs/cgroup/memory.max) || limit=$memory # of a container
-  jobs=$((((limit < memory ? limit : memory) + 2 ** 29) / 2 ** 31))
+  jobs=$(((limit < memory ? limit : memory) / 2 ** 20 / job_memory))
   jobs=$((jobs < 1 ? 1 : jobs < $(nproc) ? jobs : $(nproc)))
   cmake --build --preset "$1" --parallel "${CMAKE_BUILD_PARALLEL_LEVEL:-$jobs}" ${2:+--target "${@:2}"}
+}
+
+# compile_within_memory PRESET [TARGET...]: like compile, but fails if any process of the build
+# needed more than job_memory. Python replaces the subshell, and so inherits its children's usage.
+compile_within_memory() (
+  compile "$@" && exec python3 - $job_memory <<'END'
+import resource, sys
+peak = resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss // 1024
+print(f"The largest compilation needed {peak} MiB, and the limit is {sys.argv[1]} MiB.")
+if peak > int(sys.argv[1]):
+    sys.exit("hint: divide the library or test program that has grown")
+END
+)
+
+elapsed() { printf '%d:%02d' $((SECONDS / 60)) $((SECONDS % 60)); }
+
+# show_progress: reads lines that may start with "[N%]", as make prints them. On a terminal, updates
+# one status line at least once a second. Otherwise, prints a line for every 10%.
+show_progress() {
+  local line percent=0 reported=0 status
+  # A status above 128 means that read timed out.
+  while IFS= read -r -t 1 line || [ $? -gt 128 ]; do
+    if [[ $line =~ ^\[\ *([0-9]+)%\] ]]; then percent=${BASH_REMATCH[1]}; fi
+    printf -v status '%3d%%, %s elapsed' "$percent" "$(elapsed)"
+    if [ -t 1 ]; then
+      printf '\r%-40s' "$status"
+    elif ((percent / 10 != reported / 10)); then
+      echo "$status"
+      reported=$percent
+    fi
+  done
+  if [ -t 1 ]; then echo; fi
 }

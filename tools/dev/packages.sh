@@ -24,13 +24,14 @@ pacman_packages=(
   gcc cmake ninja pkgconf git libgit2 protobuf libevent cli11 tomlplusplus spdlog fmt tl-expected
   nlohmann-json openssl zlib libseccomp python)
 
-# For building the tests too.
-build_packages=("${product_packages[@]}" libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev)
+# For building the tests too. None of these packages may bring a service or a boot script.
+build_packages=("${product_packages[@]}" libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev
+  mold)
 
-# For tools/check: the stock daemons for comparison, manual page checks, packet traces, shell
-# completion, a file system that can be made to hang, and the labels of the web UI.
-check_packages=(xen-utils e2fsprogs mold tshark fish zsh python3-jsonschema python3-pyxs curl
-  bindfs procps nodejs)
+# A plain tools/check skips the tests that need these: Xen's boot and hotplug scripts, packet traces,
+# shell completion, file systems that can be made to fail or hang, and the labels of the web UI.
+optional_packages=(xen-utils e2fsprogs tshark fish zsh python3-jsonschema python3-pyxs curl bindfs
+  procps nodejs systemd iproute2)
 
 # Node.js builds from other sources include npm.
 node_packages=()
@@ -124,22 +125,51 @@ install_missing() {
     apt-get install -q -y --no-install-recommends "${missing[@]}"
 }
 
+# install_quietly LOG PACKAGE...: like install_missing, but appends apt's output to the file LOG.
+install_quietly() {
+  local missing
+  mapfile -t missing < <(missing_packages "${@:2}")
+  if [ ${#missing[@]} -eq 0 ] || ! can_install; then
+    install_missing "${missing[@]}"
+    return
+  fi
+  echo "Installing with apt: ${missing[*]}" | fmt --width=80 --goal=80
+  install_missing "${missing[@]}" >>"$1" 2>&1 && return 0
+  { tail -n 5 "$1" && echo "cannot install the packages; see $1"; } >&2
+  return 1
+}
+
+# unpack DIRECTORY PACKAGE...: extracts packages without their dependencies. Unlike an installation,
+# this requires no privileges, adds no service and cannot affect an existing one. DIRECTORY/usr
+# appears only when it is complete.
+unpack() (
+  command -v apt-get >/dev/null || exit 1
+  echo "Unpacking in $1: ${*:2}"
+  rm -rf "$1" && mkdir -p "$1/partial" && cd "$1/partial" || exit 1
+  download=(apt-get download -qq "${@:2}")
+  { "${download[@]}" || { can_install && as_root apt-get update -q; "${download[@]}"; }; } &>log ||
+    { echo "cannot download the packages; see $PWD/log" >&2 && exit 1; }
+  for package in ./*.deb; do
+    dpkg-deb --extract "$package" . || exit 1
+  done
+  mv usr .. && cd .. && rm -r partial
+)
+
 has_etcd() { etcd --version && command -v etcdctl; } &>/dev/null
 
 # provide_etcd DIRECTORY: makes etcd and etcdctl available in PATH, or fails. If they are missing,
-# unpacks their packages in DIRECTORY, which must be absolute. Unlike an installation, this requires
-# no privileges, starts no service and cannot affect an existing etcd.
+# unpacks them in DIRECTORY, which must be absolute.
 provide_etcd() {
   PATH+=:$1/usr/bin
-  has_etcd && return 0
-  command -v apt-get >/dev/null && mkdir -p "$1" || return 1
-  echo "Unpacking etcd in $1"
-  (
-    cd "$1" || exit 1
-    download=(apt-get download -qq etcd-server etcd-client)
-    "${download[@]}" || { can_install && as_root apt-get update -q; "${download[@]}"; } || exit 1
-    for package in ./*.deb; do
-      dpkg-deb --extract "$package" . && rm "$package" || exit 1
-    done
-  ) && has_etcd
+  has_etcd || { unpack "$1" etcd-server etcd-client && has_etcd; }
+}
+
+# provide_stock_daemons DIRECTORY: unpacks Xen's own daemons in DIRECTORY, unless they are installed.
+# Their libraries come with libxen-dev, so they must have its version.
+provide_stock_daemons() {
+  local version
+  compgen -G '/usr/lib/xen-4.*/bin/xenstored' >/dev/null && return 0
+  [[ $(dpkg-query -W -f '${Version}' libxen-dev 2>/dev/null) =~ ^[0-9]+\.[0-9]+ ]] || return 1
+  version=${BASH_REMATCH[0]}
+  [ -d "$1/usr/lib/xen-$version" ] || unpack "$1" "xen-utils-$version"
 }

@@ -7,5 +7,5 @@ vxs_test(session_crash_test
     peer.cc
     step_test.cc
   LINK vxs_test_session
-  LABELS sanitize
+  LABELS sanitize_long
   SANITIZERS_SKIP SessionSingleStep.*)

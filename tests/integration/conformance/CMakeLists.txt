@@ -30,6 +30,6 @@ vxs_test(conformance_test
     wireshark_test.cc
   LINK vxs_test_support
   RUNS fakexen libxenstore_client vxenstored
-  LABELS sanitize threads_long
+  LABELS sanitize threads
   TSAN_ONLY DescriptorLimit.* Limits.* */ResourceExhaustion.*
   SANITIZERS_SKIP Large*)

@@ -14,9 +14,9 @@ vxs_test(process_integration_test
     process_test.cc
   LINK vxs_runtime vxs_test_support
   RUNS tiny_daemon
-  LABELS sanitize threads)
+  LABELS sanitize_long threads)
 
 vxs_add_test(process_old_kernel
   COMMAND old_kernel $<TARGET_FILE:process_integration_test> --gtest_filter=ProcessExit.*
   RUNS process_integration_test
-  LABELS sanitize)
+  LABELS sanitize_long)

@@ -41,7 +41,7 @@ vxs_test(ingest_integration_test
   SOURCES ingest_test.cc
   LINK vxs_test_support
   RUNS fakexen vxs
-  LABELS sanitize)
+  LABELS sanitize_long)
 
 vxs_add_test(promtool_checks
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/promtool_checks

@@ -1,0 +1,31 @@
+# Selects the tests of a plain tools/check, which must be quick but cover every part of the product.
+# CI runs all the others too. Both CMake and ctest include this file.
+
+# vxs_test_labels(VARIABLE TEST TIER [LABEL...]): returns the labels, with `default` if it applies.
+function(vxs_test_labels variable test tier)
+  # Each expression matches a test, or a program with all its suites.
+  string(JOIN | omitted
+    # Tests of the test tools.
+    gate preserved_checkers_test quickstart_setup support_integration_test
+    # Further attacks, faults and workloads.
+    "abuse_test.(Guests/Flood|History|HistoryQuota|MinimalJournal)"
+    "app_crash_test.(FullDisk|FullTraceDisk)"
+    "fuzz_replay_.*"
+    "kill_soak_(all|all_on_disk|daemon|guests_load|load|points_ha)"
+    collusion_test confinement_old_kernel outage_test restart_leaks session_crash_test swap_soak
+    transport_crash_test transport_integration_test tree_collision_test
+    update_integration_test.LibraryUpgrade xenopsd_test
+    # The maintenance of the history, and its copies.
+    "follow_(crashes|faults|following|random)"
+    "history_integration_test.(History(DamageTest|Faults|OverQuotaTest|SizeTest)|PackCompactionTest)"
+    history_followers history_limits_test history_power_cut_test
+    # The details of vxs, and the sweeps over all recordings.
+    "recordings(_boundary|_durations|_excerpts|_hints|_report)?"
+    git_as_owner ingest_integration_test json_schema missing_history promtool_checks races_recording
+    source_choice vxs_integration_test xen_tables)
+  set(labels ${tier} ${ARGN})
+  if(tier MATCHES "^(unit|integration|crash|lint)$" AND NOT "${test}." MATCHES "^(${omitted})[.]")
+    list(APPEND labels default)
+  endif()
+  set(${variable} ${labels} PARENT_SCOPE)
+endfunction()
