@@ -53,7 +53,7 @@ class PoolHost(SimulatedHost):
 
     def config_text(self):
         tables = {"replication": dict(self.replication), "ha-store": self.ha_store}
-        if self.replication and "copies" in run(self.replicator, "help", "pool").stdout:  # not 0.3.0
+        if self.replication:
             tables["replication"].setdefault("copies-dir", self.copies)
         return f'state-dir = "{self.state}"\n' + super().config_text() + "".join(
             f"[{name}]\n" + "".join(f"{key} = {json.dumps(value, default=str)}\n" for key, value in table.items())
@@ -185,7 +185,7 @@ class SimulatedPool(contextlib.ExitStack):
                    "pool", *arguments, check=check)
 
     def add(self, name, build=BUILD, aged=True, runs_etcd=True, witness=False, start=True, **settings):
-        """Registers a machine with the keys and the role that 0.3.0 gives it. Unless `start` is false, boots
+        """Registers a machine with its keys and its role in etcd. Unless `start` is false, boots
         it and starts `mirror`. `settings` is the table [history]."""
         address = f"{self.network}.{len(self.hosts) + 1}"
         host = self.hosts[name] = self.enter_context(PoolHost(self, name, address, build, **settings))

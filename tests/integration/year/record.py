@@ -38,7 +38,6 @@ class Record:
         self.pins = {}  # name: Change
         self.bytes = 0  # an upper estimate of the space for all bulk writes so far
         self.max_age = self.max_size = 0
-        self.upgraded_at = 0  # Earlier changes are in the long epochs of 0.3.0.
 
     def apply_limits(self, now):
         """Ends the protection of the changes that are beyond a limit."""
@@ -71,13 +70,10 @@ class Record:
 
     def overdue(self, now):
         """Returns the changes that max-age should have deleted."""
-        def dated(change):
-            return max(change.time, self.upgraded_at)
-
         return [each for each in self.changes
                 if each.commit and self.max_age
-                and now - max(dated(each), each.delayed_until) > self.max_age + EPOCH_SPAN
-                and all(abs(dated(each) - dated(pin)) > EPOCH_SPAN for pin in self.pins.values())]
+                and now - max(each.time, each.delayed_until) > self.max_age + EPOCH_SPAN
+                and all(abs(each.time - pin.time) > EPOCH_SPAN for pin in self.pins.values())]
 
     def may_be_ambiguous(self, change):
         """Returns whether the clock was wrong at `change`, or was later set back to before it."""

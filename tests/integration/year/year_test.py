@@ -357,7 +357,7 @@ class Year:
 
     @event
     def damaged_pack(self):
-        change = self.sampler.choice([each for each in self.record.protected() if each.time > self.record.upgraded_at])
+        change = self.sampler.choice(self.record.protected())
         self.host.shut_down()
         packs = collections.defaultdict(list)  # by epoch; the next one may start with a copy of the commit
         for index in self.host.history.glob("objects/pack/*.idx"):
@@ -409,7 +409,7 @@ class Year:
         self.work(12, 6 * DAY)
         self.audit(self.checks.git_follows)
         commits = set(self.host.git("rev-list", "--all").split())
-        self.host.build, self.record.upgraded_at = BUILD, self.now()
+        self.host.build = BUILD
         self.host.client.call(Type.CONTROL, "live-update", "-f", BUILD / "daemon/vxenstored")
         assert self.host.client.call(Type.CONTROL, "live-update", "-s") == "OK"
         for step in (self.checkpoint, self.reboot, self.quiet_month):

@@ -302,14 +302,16 @@ class Absence(HaTest):
     def test_rolling_upgrade_keeps_the_history_of_the_old_leader(self):
         self.start_aged()
         self.a.stop("serve")
-        self.pool.etcdctl("del", "--prefix", "/vxs/store/ha/copy/")
         self.a.build = Path(OLD_BUILD)
         self.start(self.a)
         self.write(self.a)
         self.start(self.b, self.c)
+        self.converge()  # The new version follows the old one,
+        self.transfer(self.b)
+        self.write(self.a)
+        self.converge()  # and the old version follows the new one.
         self.a.stop("serve")
         self.write(self.b)
-        self.converge()
         self.a.build = BUILD
         self.start(self.a)
         self.check_history()
@@ -342,7 +344,7 @@ class Redaction(HaTest):
         for path in ("/leak", "/mistake"):
             vxs(self.a, "redact", "--yes", path)
         self.a.stop("serve")
-        # These are the guide's steps, which leave the remaining rule as 0.3.0 would.
+        # These are the guide's steps, which leave the remaining rule only in the repository.
         self.pool.etcdctl("del", "--prefix", "/vxs/store/ha/copy/")
         (self.a.ha_state / "redactions").unlink()
         (history(self.a) / "vxenstored/redact-rules").write_text("/leak\n")

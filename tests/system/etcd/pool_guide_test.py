@@ -17,7 +17,6 @@ from machines import SOURCE, Machine, create_network, isolate
 
 ADDRESSES = {f"host-{letter}": f"10.0.0.{number}" for number, letter in enumerate("abcde", 1)} | {
     "witness": "10.0.0.9"}
-POSTINST = "$VXS_SOURCE_DIR/replication/setup/pool-setup upgrade-witness"  # after an upgrade from 0.3.0
 HA_SOCKET = "XENSTORED_PATH=/run/vxenstored-ha/socket"
 POOL = "/etc/vxenstored/pool"
 ROOT = f"sh -c '. {POOL}/admin/etcdctl.sh; exec etcdctl \"$@\"' -"
@@ -363,7 +362,6 @@ class Failures(PoolTest):
         self.follow("Add a witness to two hosts")
         b.check("ip rule del dport 2380 prohibit; vxs pool join host-b.join")
         witness.refuses(f"{HOST} put /vxs/lock/x y", "permission denied")
-        witness.check(f"systemctl disable --now vxenstored-replicate; {POSTINST}")
         self.expect_copy(witness, b)
         for source, target, observer in itertools.permutations([a, b, witness]):
             self.expect_closed_link(source, target, observer)
@@ -443,8 +441,8 @@ class Variants(PoolTest):
                            for name in self.machines))
         e.refuses("vxs pool create 10.0.0.5", "already sets 'etcd'")
 
-    @unittest.skipUnless("VXS_OLD_BUILD_DIR" in os.environ, "needs a build of 0.3.0")
-    def test_pool_of_the_previous_release_gets_copies_and_a_new_ca(self):
+    @unittest.skipUnless("VXS_OLD_BUILD_DIR" in os.environ, "needs a build of 0.4.0")
+    def test_pool_of_the_previous_release_keeps_its_copies_and_gets_a_new_ca(self):
         old = pathlib.Path(os.environ["VXS_OLD_BUILD_DIR"]).absolute()
         a, b, witness = machines = list(map(self.boot, ["host-a", "host-b", "witness"]))
         for machine in machines:
@@ -453,14 +451,12 @@ class Variants(PoolTest):
         self.join(a, "host-b")
         self.follow("Add a witness to two hosts")
         a.check("vxs pool backup pool.backup")
-        b.check(f"{lock(2)}; grep -q ca.key host-b.join")
+        self.add(a, "host-b")  # The new version must accept this file.
+        b.check(lock(2))
         for machine in machines:
-            machine.check(f"PATH=$NEW_PATH; {POSTINST}")
+            machine.check("PATH=$NEW_PATH")
         self.follow("Upgrade the pool")
-        a.refuses("vxs pool copies", "copies --enable")
-        self.follow("Enable the copies after an upgrade from 0.3.0")
         self.expect_copy(witness, b)
-        a.wait_for("vxs pool", "Cannot check .* peer ports are reachable from etcd member witness")
         self.assertNotIn("PRIVATE KEY", b.check("vxs pool join host-b.join; cat host-b.join"))
 
         self.intrude(a)

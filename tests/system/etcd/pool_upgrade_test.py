@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""Upgrades a pool of 0.3.0 one host at a time, as docs/how-to/pool.md describes, and downgrades it.
+"""Upgrades a pool of 0.4.0 one host at a time, as docs/how-to/pool.md describes, and downgrades it.
 
-VXS_OLD_BUILD_DIR is a build of 0.3.0, whose programs age the stores and create the pool.
+VXS_OLD_BUILD_DIR is a build of 0.4.0, whose programs age the stores and create the pool.
 `tests/long upgrade` runs this test.
 """
 
@@ -25,6 +25,7 @@ OLD_BUILD = pathlib.Path(os.environ["VXS_OLD_BUILD_DIR"]).resolve()
 OLD_SOURCE = (OLD_BUILD / "replication/pool-setup").resolve().parents[2]
 SECRET = "unredacted-password"
 DEFERRED = "cannot update the lock yet"
+# The old release ignores these keys in [replication], so they must not stop the new one.
 CONFIG = """xen = "off"
 [replication]
 journal = true
@@ -97,10 +98,6 @@ class RollingUpgrade(unittest.TestCase):
             first.check(f"vxs pool add {host.name} {host.address}; scp {host.name}.join {host.name}:")
             host.check(f"vxs pool join {host.name}.join")
 
-    def mirrored_hosts(self):
-        keys = self.hosts[0].check(f"{ROOT} get --prefix --keys-only /vxs/store/host-")
-        return set(re.findall("/(host-.)/journal/", keys))
-
     def count_secrets(self):
         return int(self.hosts[0].check(f"{ROOT} get --prefix / >dump; grep -ac {SECRET} dump || true"))
 
@@ -141,20 +138,19 @@ class RollingUpgrade(unittest.TestCase):
         host.wait_for("readlink /proc/$(vxs status --json | grep -Po '\"pid\":\\K\\d+' | head -1)/exe",
                       f"^{re.escape(str(build.resolve()))}/daemon/")
 
-    def upgrade(self, host):
-        self.live_update(host, BUILD)
+    def restart_as(self, host, build):
+        """Follows the guide, whose steps are the same for an upgrade and a downgrade."""
+        self.live_update(host, build)
         host.check("systemctl try-restart vxenstored-etcd vxenstored-replicate vxenstored-ha")
-        for key in ("journal", "budget", "vm-keys"):
-            host.wait_for("cat /run/vxenstored-replicate.log", f"warning: .*'replication.{key}' has been removed")
         host.wait_for("vxs pool status", r"^3 of 4 hosts up, 3 of 3 etcd")
 
-    def downgrade(self, host):
-        """Follows docs/how-to/upgrade.md."""
-        install(host, OLD_BUILD, OLD_SOURCE)
-        self.live_update(host, OLD_BUILD)
-        host.check("systemctl try-restart vxenstored-etcd vxenstored-replicate vxenstored-ha")
-        host.wait_for("vxs pool status", r"^3 of 4 hosts up, 3 of 3 etcd")
-        host.check("rm -r /var/lib/vxenstored-copies")
+    def check_copies(self, hosts):
+        """Every host can read a new change of every other host."""
+        value = next(self.numbers)
+        for host in hosts:
+            host.check(f"xenstore-write /copied {host.name}-{value}")
+        for host, other in itertools.permutations(hosts, 2):
+            host.wait_for(f"vxs --host {other.name} read /copied", f"^{other.name}-{value}$")
 
     def check_pool(self, hosts):
         """Every host respects the others' locks, can lead the HA store, and can use every leader."""
@@ -182,8 +178,7 @@ class RollingUpgrade(unittest.TestCase):
         a, b, c = hosts
         for number, host in enumerate(self.hosts, 1):
             host.check(lock(number))
-            a.wait_for(f"vxs pool open {host.name} -- xenstore-read /vm/x/vncpasswd", SECRET)
-        self.assertGreater(self.count_secrets(), 0)
+            b.wait_for(f"vxs --host {host.name} read /name", f"^{host.name}$")
         dead.power_off()
         for host in hosts:
             host.check("systemctl enable --now vxenstored-ha")
@@ -197,19 +192,13 @@ class RollingUpgrade(unittest.TestCase):
             self.make_leader(host)  # On a standby, the old replicator starts the new daemon.
             self.assertTrue(self.use_pool(host), host.logs())
             with self.load_from(client):
-                self.upgrade(host)
+                self.restart_as(host, BUILD)
             self.check_pool(hosts)
-            self.assertEqual(self.mirrored_hosts(), {other.name for other in self.hosts if other.name > host.name})
+            self.check_copies(hosts)
 
-        b.refuses("vxs pool open host-a -- vxs log", "vxs --host")
-        b.refuses("vxs --host host-a log -n 1", "vxs pool copies --enable")
-        self.assertEqual(b.check("find /var/lib -path '*-copies/*.pack'"), "")
-        b.check("vxs pool copies --enable")
-        self.assertEqual(self.mirrored_hosts(), set())
         self.assertEqual(self.count_secrets(), 0)
         a.refuses(lock(4), "in use by vm4 .*on host-d")
-        for host, other in itertools.permutations(hosts, 2):
-            host.wait_for(f"vxs --host {other.name} read /name", f"^{other.name}$")
+        b.wait_for("vxs --host host-d read /name", "^host-d$")
         original = a.check("vxs log /aged/day 2>/dev/null")
         self.assertIn(f"/aged/day {DAYS - 50}", original)
         b.wait_for("vxs --host host-a log /aged/day 2>/dev/null", re.escape(original))
@@ -226,24 +215,21 @@ class RollingUpgrade(unittest.TestCase):
         dead.power_off()
         for number, host in enumerate(hosts, 1):
             install(host, BUILD, SOURCE)
-            self.upgrade(host)
+            self.restart_as(host, BUILD)
             host.check(f"{lock(number)}; systemctl enable --now vxenstored-ha")
-        a.check("vxs pool copies --enable")
-        b.wait_for("vxs --host host-a read /name", "^host-a$")
+        self.check_copies(hosts)
         self.check_pool(hosts)
         a.check(f"vxs pool add {b.name} {b.address}; scp host-b.join host-b:")
 
         for host, client in (a, b), (b, a), (c, b):
             with self.load_from(client):
-                self.downgrade(host)
+                install(host, OLD_BUILD, OLD_SOURCE)
+                self.restart_as(host, OLD_BUILD)
         self.check_pool(hosts)
+        self.check_copies(hosts)
         c.wait_for("vxs --repository /var/lib/vxenstored-ha/history.git ls /written", self.written[-1])
-        b.refuses("vxs pool join host-b.join", "unsupported format 'vxs-pool-join-2'")
-        a.check(f"rm host-b.join; vxs pool add {b.name} {b.address}; scp host-b.join host-b:")
         b.check("vxs pool join host-b.join")
         a.refuses(lock(2), "in use by vm2 .*on host-b")
-        # The setting `journal`, which the new version ignored, applies again.
-        a.wait_for("vxs pool open host-b -- xenstore-read /vm/x/vncpasswd", SECRET)
         self.check_deferred_release(a)
 
 

@@ -47,7 +47,7 @@ vxs_add_test(released_state
 
 vxs_preload_library(hang_before_ready releases/hang_before_ready.cc)
 
-# Needs a build of 0.3.0, so only `tests/long upgrade` runs it.
+# Needs a build of 0.4.0, so only `tests/long upgrade` runs it.
 vxs_test_program(upgrade_test
   SOURCES
     releases/upgrade_test.cc

@@ -1,12 +1,12 @@
-# 0.3.0 serves two guests, and continues the history that it wrote for months
+# 0.4.0 serves two guests, and continues the history that it wrote for months
 # after: boot
 # shellcheck shell=bash
 run dpkg --install /test/old.deb
 remember_programs old
-check 'the package is the release' equal "$(vxenstored --version)" 'vxenstored 0.3.0+g1fb644f00c40'
+check 'the package is the release' equal "$(vxenstored --version)" 'vxenstored 0.4.0+g2fd0779ba590'
 mkdir -p /var/lib/vxenstored /etc/vxenstored
 tar -C /var/lib/vxenstored --no-same-owner -xf /test/aged-store.tar
-printf '%s\n' '[quota]' 'watches = 777' '[replication]' 'journal = true' >/etc/vxenstored/vxenstored.toml
+printf '%s\n' '[quota]' 'watches = 777' '[replication]' 'share-history = false' >/etc/vxenstored/vxenstored.toml
 run vxenstored-enable
 check_version old
 start_guest second

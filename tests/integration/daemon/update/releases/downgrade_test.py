@@ -1,4 +1,4 @@
-"""Follows "Downgrade to 0.3.0" in docs/how-to/upgrade.md. VXS_OLD_BUILD_DIR is a build of 0.3.0."""
+"""Follows "Downgrade to 0.4.0" in docs/how-to/upgrade.md. VXS_OLD_BUILD_DIR is a build of 0.4.0."""
 
 import os
 import shutil
@@ -6,7 +6,7 @@ import unittest
 from pathlib import Path
 
 from aged_store import age
-from simulated_host import BUILD, SimulatedHost, run, wait_until
+from simulated_host import BUILD, SimulatedHost, wait_until
 from wire_client import Type
 
 OLD_BUILD = Path(os.environ["VXS_OLD_BUILD_DIR"]).resolve()
@@ -28,7 +28,6 @@ class Downgrade(unittest.TestCase):
     def test_keeps_clients_and_history(self):
         host = self.host
         self.install(BUILD)
-        host.configure(redact=["/**/user-data"])
         age(host)
         host.configure(max_age="1000d")
         guest = host.start_vm("web1")
@@ -47,7 +46,7 @@ class Downgrade(unittest.TestCase):
         host.client.take_events(at_least=1)
         host.write("/vm-data/user-data", "private")
         host.sync()
-        wait_until(lambda: program.samefile(f"/proc/{host.supervisor.pid}/exe"), "the supervisor is 0.3.0")
+        wait_until(lambda: program.samefile(f"/proc/{host.supervisor.pid}/exe"), "the supervisor is 0.4.0")
         self.assertEqual(host.vxs("read", "web1:data/note").stdout, "kept\n")
         self.assertIn("<redacted>", host.vxs("log", "/vm-data/user-data").stdout)
 
@@ -63,7 +62,7 @@ class Downgrade(unittest.TestCase):
         host = self.host
         self.install(OLD_BUILD)
         host.boot()
-        host.write("/vm-data/user-data", "private")
+        host.write("/vm-data/note", "private")
         host.client.call(Type.RM, "/vm-data")
         host.sync()
         commits = set(host.git("rev-list", "--all").split())
@@ -74,22 +73,12 @@ class Downgrade(unittest.TestCase):
         self.assertIn("vxenstored-enable", result.stderr)
         self.assertEqual(commits - set(host.git("rev-list", "--all").split()), set())
 
-        host.vxs("redact", "--yes", "/**/user-data")
-        host.write("/vm-data/user-data", "private")
+        host.vxs("redact", "--yes", "/**/note")
+        host.write("/vm-data/note", "private")
         host.sync()
-        log = host.vxs("log", "/vm-data/user-data").stdout
+        log = host.vxs("log", "/vm-data/note").stdout
         self.assertIn("<redacted>", log)
         self.assertNotIn("private", log)
-
-    def test_only_the_pool_rejects_the_new_settings(self):
-        config = self.host.dir / "config"
-        for key, value in ("share-history", "true"), ("copies-dir", '"/srv"'), ("copies-max-size", '"1GiB"'):
-            config.write_text(f"[replication]\n{key} = {value}\n")
-            run(OLD_BUILD / "daemon/vxenstored", "--config", config, "--check-config")
-            for command in ["mirror"], ["lock", "detach", "vbd/1/51712"]:
-                result = run(OLD_BUILD / "replication/vxenstored-replicate", *command, "--config", config, check=False)
-                self.assertRegex(result.stderr, f"unknown.*{key}")
-                self.assertNotEqual(result.returncode, 0)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
-// Tests live update from 0.3.0 to this build, and the return to 0.3.0 after a failed update.
-// `tests/long upgrade` builds 0.3.0 and sets VXS_OLD_BUILD_DIR.
+// Tests live update from 0.4.0 to this build, and the return to 0.4.0 after a failed update.
+// `tests/long upgrade` builds 0.4.0 and sets VXS_OLD_BUILD_DIR.
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -25,7 +25,7 @@ using support::required_env;
 using testing::HasSubstr;
 using testing::Not;
 
-/// The installed programs, which are initially those of 0.3.0.
+/// The installed programs, which are initially those of 0.4.0.
 class Installation {
  protected:
   Installation() { install(old_build_); }
@@ -51,7 +51,7 @@ class Installation {
   const std::string old_build_ = required_env("VXS_OLD_BUILD_DIR");
   const std::string new_build_ = required_env("VXS_BUILD_DIR");
   const std::string config_ =
-      required_env("VXS_SOURCE_DIR") + "/tests/integration/daemon/update/releases/0.3.0.toml";
+      required_env("VXS_SOURCE_DIR") + "/tests/integration/daemon/update/releases/0.4.0.toml";
   const support::TempDir dir_{support::scratch_parent()};
   const std::string program_ = dir_.path() + "/vxenstored";
   const std::string crash_file_ = dir_.path() + "/crash-at-start";
@@ -78,7 +78,7 @@ class Upgrade : public Installation,
              .program = program_}) {}
 
   void SetUp() override {
-    ASSERT_THAT(status_value(dom0_, "version"), testing::StartsWith("0.3.0"));
+    ASSERT_THAT(status_value(dom0_, "version"), testing::StartsWith("0.4.0"));
     for (const std::uint32_t domid : {1U, 2U, 3U, kDeadDomid}) add_guest(domid);
     create("/tool/listed", zstrings({"n0", "r9", "r1"}));
     ASSERT_EQ(read(*guests_.at(kDeadDomid), "/tool/listed"), "");
@@ -124,7 +124,7 @@ class Upgrade : public Installation,
     }));
   }
 
-  /// Stops the main thread of 0.3.0 at a crash point, until the result is destroyed.
+  /// Stops the main thread of 0.4.0 at a crash point, until the result is destroyed.
   CrashPointTracer stop_at(const std::string& point) const {
     return {daemon(), daemon_binary(),
             preserved::read_crash_points(old_build_ + "/daemon/vxenstored").at(point),
@@ -278,15 +278,17 @@ TEST_P(Upgrade, DeliversDeferredEvents) {
   for (const auto& path : paths) ASSERT_EQ(read(dom0_, path), "v");
 }
 
-// 0.3.0 removes one domain from 500 permission lists in each step of its clean-up.
+// Each step of the clean-up removes only a few hundred of the nodes that the dead domains own.
 TEST_P(Upgrade, CompletesUnfinishedCleanUp) {
-  constexpr std::size_t kNodes = 1200;
+  constexpr std::size_t kNodes = 1200, kOwnedNodes = 2000;
   std::vector<std::uint32_t> domids(20);
   std::iota(domids.begin(), domids.end(), 20U);
   std::string permissions = zstrings({"n0", "r1"});
   for (const std::uint32_t domid : domids) {
     add_guest(domid);
     permissions += zstrings({fmt::format("r{}", domid)});
+    for (std::size_t i = 0; i < kOwnedNodes; ++i)
+      ASSERT_EQ(write(dom0_, fmt::format("/local/domain/{}/data/{}", domid, i), ""), "");
   }
   create("/shared", permissions);
   for (std::size_t i = 0; i < kNodes; ++i)
