@@ -38,7 +38,8 @@ Result<void> UpdateStart::load_marker(supervisor::InheritedState& inherited) {
     if (marker_fd_) supervisor_.release(kUpdateMarkerName);
     return {};
   }
-  if (role_ == UpdateRole::kTrial || marker_->stage == Stage::kFailed) return {};
+  if (role_ == UpdateRole::kTrial) return check_supported_version(marker_->version);
+  if (marker_->stage == Stage::kFailed) return {};
   const bool is_prepared = marker_->stage == Stage::kPrepared;
   if (role_ == UpdateRole::kNone && !is_prepared) return {};  // The update succeeded.
   std::string reason = describe_failure(role_, inherited.previous_status);

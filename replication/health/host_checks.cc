@@ -6,6 +6,7 @@
 #include <cstdlib>
 
 #include "store/base/plural.hh"
+#include "store/base/version.hh"
 
 namespace vxs::replication {
 namespace {
@@ -102,6 +103,20 @@ void check_membership(const PoolContents& pool, client::PoolStatus& status) {
   }
 }
 
+/// Includes the members that are down, whose old release may have left its journal in etcd.
+void check_versions(const PoolContents& pool, client::PoolStatus& status) {
+  for (const PoolStore& host : pool.stores) {
+    if (find_member(pool.members, host.name) == nullptr) continue;
+    if (check_supported_version(host.xenstore.version)) continue;
+    status.add(
+        "pool-misconfigured",
+        fmt::format("{} has an unsupported release, older than {}.", host.name, kPreviousRelease),
+        fmt::format("Disk locks and secrets are at risk. Upgrade it to {} first, or run 'vxs pool "
+                    "remove {}'.",
+                    kPreviousRelease, host.name));
+  }
+}
+
 void check_duplicate_names(const PoolLocks& locks, ChangeTracker& tracker,
                            client::PoolStatus& status) {
   std::map<std::string, int> machines;
@@ -187,6 +202,7 @@ std::string service_log_advice(const std::string& host) {
 std::vector<PoolStore> check_hosts(const PoolContents& pool, ChangeTracker& tracker,
                                    client::PoolStatus& status) {
   check_membership(pool, status);
+  check_versions(pool, status);
   check_duplicate_names(pool.locks, tracker, status);
   std::vector<PoolStore> live;
   std::uint64_t members_up = 0;

@@ -46,9 +46,9 @@ inline constexpr std::array<std::pair<Error::Kind, std::string_view>, 5> kErrorK
   return error_lines(error);
 }
 
-/// The inverse of encode_error(). Text without a known kind gets the kind `fallback`.
-[[nodiscard]] inline Error decode_error(std::string_view text, Error::Kind fallback) {
-  Error error{.kind = fallback, .message = {}};
+/// The inverse of encode_error(). Text without a known kind gets the kind kIo.
+[[nodiscard]] inline Error decode_error(std::string_view text) {
+  Error error{.kind = Error::Kind::kIo, .message = {}};
   for (const auto& [kind, tag] : detail::kErrorKindTags) {
     if (!consume_prefix(text, tag)) continue;
     error.kind = kind;

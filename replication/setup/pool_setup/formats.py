@@ -35,7 +35,7 @@ class JoinFile:
     """A JSON object with everything that one machine needs to join one etcd cluster."""
 
     FORMAT = "vxs-pool-join-2"
-    PLAIN_FORMAT = "vxs-pool-join-1"  # without `sealed`, as 0.3.0 reads and writes it
+    PLAIN_FORMAT = "vxs-pool-join-1"  # without `sealed`
     machine: Machine
     cluster_id: str
     endpoints: list
@@ -54,6 +54,9 @@ class JoinFile:
         try:
             with path.open("rb") as file:
                 fields = _decode(file, cls.FORMAT, cls.PLAIN_FORMAT)
+            if certificates.CA_KEY in fields["credentials"]:
+                raise Error(f"{path} is from an unsupported release, and exposes the CA's key",
+                            "delete all its copies, upgrade the pool, and repeat 'vxs pool add'")
             machine = _machine(fields["machine"])
             first, *others = map(str, fields["endpoints"])
             sealed = str(fields.get("sealed", ""))

@@ -395,6 +395,7 @@ class Variants(PoolTest):
         a.check("etcdctl put existing data")
         self.follow("Create the pool")
         self.add(a, "host-b")
+        b.check("sed 's,invitation.key,admin/ca.key,' host-b.join >old.join")
         keys = f"{ROOT} get --prefix /vxs/pool/; {ROOT} member list; {ROOT} user list"
         before = a.check(FILES), b.check(FILES), a.check(keys)
         for host, command in ((a, "add host-c 10.0.0.3"), (a, "remove host-b"), (a, "renew"), (a, "backup x"),
@@ -408,7 +409,7 @@ class Variants(PoolTest):
                 (a, "remove c", "not in the pool"), (a, "join host-b.join", "already host-a"),
                 (a, "backup host-b.join", "other contents"), (b, "create 10.0.0.1", "not an address of this"),
                 (b, "join /etc/passwd", "not a complete join file"), (b, "join x", "No such file"),
-                (b, "add c 10.0.0.3", "not set up")):
+                (b, "join old.join", "unsupported release.*vxs pool add"), (b, "add c 10.0.0.3", "not set up")):
             host.refuses(f"vxs pool {command}", message)
         self.assertEqual((a.check(FILES), b.check(FILES), a.check(keys)), before)
         self.assertIn("data", a.check("etcdctl get existing"))

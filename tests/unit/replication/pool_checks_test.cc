@@ -7,6 +7,7 @@
 #include <fstream>
 #include <set>
 
+#include "store/base/version.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::replication {
@@ -230,6 +231,17 @@ TEST_F(PoolChecks, DeadHostIsFoundEvenIfItsClockWasAhead) {
 TEST_F(PoolChecks, HostThatIsNotAMemberIsReportedWithItsLocks) {
   pool_.members.erase(pool_.members.begin() + 1);
   EXPECT_EQ(after(2), "pool-misconfigured lock-mismatch");
+}
+
+TEST_F(PoolChecks, UnsupportedReleaseIsReportedEvenIfItsHostIsDown) {
+  store("a").xenstore.version = kPreviousRelease;
+  store("b").xenstore.version = "0.10.0+g0123456789ab";
+  store("c").xenstore.version = "0.3.0+g0123456789ab";
+  EXPECT_EQ(after(2), "pool-misconfigured");
+  EXPECT_THAT(message(), HasSubstr("c has an unsupported release"));
+  silent_ = {"c"};
+  EXPECT_THAT(after(20),
+              testing::AllOf(HasSubstr("pool-misconfigured"), HasSubstr("pool-host-down")));
 }
 
 TEST_F(PoolChecks, EarlierBootIsNotASecondMachine) {

@@ -10,6 +10,7 @@
 #include "daemon/client/query/queries.hh"
 #include "store/base/error_text.hh"
 #include "store/base/result.hh"
+#include "store/base/version.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/output/permission.hh"
 
@@ -46,6 +47,15 @@ Result<void> check_is_not_standby(const Location& location) {
                        (member->has_leader() ? ", " + member->leader.value_or("") : ""));
 }
 
+/// Returns the status of the daemon, if history commands may be sent to it.
+Result<client::Status> query_history_daemon(const Location& location) {
+  VXS_TRY(check_is_not_standby(location));
+  auto daemon = client::query_daemon_status(direct_daemon_socket(location));
+  if (!daemon) return daemon_required(daemon.error());
+  VXS_TRY(check_supported_version(daemon->version.value_or("")));
+  return daemon;
+}
+
 Result<std::string> send_history_request(const Location& location,
                                          const std::vector<std::string>& args) {
   std::string arguments;
@@ -56,22 +66,20 @@ Result<std::string> send_history_request(const Location& location,
   return reply;
 }
 
-Result<void> check_history_reply(std::string_view reply, Error::Kind fallback) {
+Result<void> check_history_reply(std::string_view reply) {
   if (!consume_prefix(reply, "error ")) return {};
-  return tl::unexpected(decode_error(reply, fallback));
+  return tl::unexpected(decode_error(reply));
 }
 
 }  // namespace
 
 Result<void> run_history_command(const Location& location, const std::vector<std::string>& args) {
-  VXS_TRY(check_is_not_standby(location));
+  VXS_TRY(query_history_daemon(location));
   const auto command_id = VXS_TRY(send_history_request(location, args));
-  // Version 0.3.0 sends no kind. It fails at once only if it has no history, and otherwise mostly
-  // because it rejects the command.
-  VXS_TRY(check_history_reply(command_id, Error::Kind::kIo));
+  VXS_TRY(check_history_reply(command_id));
   for (const auto deadline = Clock::now() + kHistoryCommandTimeout;;) {
     const std::string reply = VXS_TRY(send_history_request(location, {"status", command_id}));
-    VXS_TRY(check_history_reply(reply, Error::Kind::kRejected));
+    VXS_TRY(check_history_reply(reply));
     if (reply == "done") return {};
     if (reply == "unknown")
       return with_hint(io_error("the daemon restarted before the command finished"),
@@ -88,13 +96,11 @@ Result<void> run_history_command(const Location& location, const std::vector<std
 }
 
 Result<std::string> check_daemon_writes_history(const Location& location) {
-  VXS_TRY(check_is_not_standby(location));
-  const auto daemon = client::query_daemon_status(direct_daemon_socket(location));
-  if (!daemon) return daemon_required(daemon.error());
-  const std::string repository = daemon->history_repository.value_or("");
+  const client::Status daemon = VXS_TRY(query_history_daemon(location));
+  const std::string repository = daemon.history_repository.value_or("");
   std::error_code ignored;
   if (std::filesystem::equivalent(repository, location.history_dir, ignored))
-    return daemon->version.value_or("");
+    return daemon.version.value_or("");
   return io_error(fmt::format("cannot modify {}: the running daemon writes {}",
                               location.history_dir,
                               repository.empty() ? "no history" : repository));

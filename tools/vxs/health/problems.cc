@@ -9,6 +9,7 @@
 #include "daemon/client/query/queries.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
+#include "store/base/version.hh"
 #include "store/history/reader/revision.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/suggested_command.hh"
@@ -194,6 +195,11 @@ class ProblemFinder {
 
   /// The other checks pass if their fields are not set.
   void check_completeness(const client::Status& daemon) {
+    if (const auto supported = check_supported_version(daemon.version.value_or("")); !supported) {
+      add("status-incomplete", "Cannot check the daemon: " + supported.error().message + '.',
+          "Problems may go undetected. To upgrade, " + supported.error().hint + '.');
+      return;
+    }
     std::vector<std::string_view> names;
     client::Status::for_each_field(
         daemon, [&]<typename T>(const client::Field& field, const std::optional<T>& value) {

@@ -15,7 +15,7 @@ TEST(Result, KindAndHintReachAnotherProcess) {
   using enum Error::Kind;
   for (const Error::Kind kind : {kIo, kDamaged, kNotFound, kInvalid, kRejected}) {
     for (const char* hint : {"", "try again"}) {
-      const Error error = decode_error(encode_error({kind, 0, "[invalid] a\nb", hint}), kIo);
+      const Error error = decode_error(encode_error({kind, 0, "[invalid] a\nb", hint}));
       EXPECT_EQ(error.kind, kind);
       EXPECT_EQ(error.message, "[invalid] a\nb");
       EXPECT_EQ(error.hint, hint);
@@ -26,8 +26,8 @@ TEST(Result, KindAndHintReachAnotherProcess) {
 
 TEST(Result, ErrorOfAnotherVersionKeepsItsText) {
   for (const char* text : {"invalid pin name", "[future] failure"}) {
-    const Error error = decode_error(text, Error::Kind::kRejected);
-    EXPECT_EQ(error.kind, Error::Kind::kRejected);
+    const Error error = decode_error(text);
+    EXPECT_EQ(error.kind, Error::Kind::kIo);
     EXPECT_EQ(error.message, text);
   }
 }

@@ -9,6 +9,7 @@
 #include <numeric>
 
 #include "daemon/supervisor/protocol/elf_note.hh"
+#include "store/base/version.hh"
 #include "tests/integration/daemon/update/guests_fixture.hh"
 #include "tests/support/crash_point_tracer.hh"
 #include "tests/support/crash_points.hh"
@@ -78,7 +79,7 @@ class Upgrade : public Installation,
              .program = program_}) {}
 
   void SetUp() override {
-    ASSERT_THAT(status_value(dom0_, "version"), testing::StartsWith("0.4.0"));
+    ASSERT_THAT(status_value(dom0_, "version"), testing::StartsWith(kPreviousRelease));
     for (const std::uint32_t domid : {1U, 2U, 3U, kDeadDomid}) add_guest(domid);
     create("/tool/listed", zstrings({"n0", "r9", "r1"}));
     ASSERT_EQ(read(*guests_.at(kDeadDomid), "/tool/listed"), "");
