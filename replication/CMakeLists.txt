@@ -33,7 +33,6 @@ vxs_library(vxs_replication
     proxy/proxy.cc
     proxy/proxy_session.cc
     vms/domain_monitor.cc
-    vms/old_mirrors.cc
     vms/pool_reader.cc
     vms/pool_vms.cc
     vms/vm_entry.cc

@@ -115,7 +115,7 @@ Result<void> Resources::acquire(supervisor::InheritedState& inherited) {
   const std::string path = config.run_dir + '/' + client::kSharingSocketName;
   if (auto socket = connect_unix(path, SOCK_SEQPACKET)) {
     sharing_socket = *std::move(socket);
-  } else if (socket.error() != ENOENT && socket.error() != ECONNREFUSED) {  // 0.3.0 does not listen
+  } else if (socket.error() != ENOENT && socket.error() != ECONNREFUSED) {
     return os_error("cannot connect to", path, socket.error());
   }
   return {};

@@ -2,7 +2,7 @@
 // members share (docs/explanation/replication.md, "The HA store's history").
 //
 // The replicator listens on a SOCK_SEQPACKET socket in the run directory. Each side sends its whole
-// state whenever that changes. Either works alone if the other is of version 0.3.0.
+// state whenever that changes. Without a listener, the daemon writes its history alone.
 #pragma once
 
 #include <cstdint>

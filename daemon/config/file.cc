@@ -232,9 +232,9 @@ class ConfigReader {
       return;
     const std::string key = prefix_ + std::string(key_);
     const std::string location = location_of(path_, node.source());
-    if (const std::string_view advice = removed_key_advice(key); !advice.empty()) {
+    if (is_removed_key(key)) {
       config_.warnings.push_back(
-          fmt::format("{}: '{}' has been removed and is ignored; {}", location, key, advice));
+          fmt::format("{}: '{}' has been removed and is ignored", location, key));
       return;
     }
     config_.warnings.push_back(location + ": " + describe_unknown_key(node));
@@ -461,12 +461,9 @@ ConfigFiles split_settings(const ConfigFile& file) {
   return settings;
 }
 
-std::string_view removed_key_advice(std::string_view key) noexcept {
-  if (key == "replication.journal")
-    return "the pool now copies the history instead (see 'vxs pool copies')";
-  if (key == "replication.budget") return "a host no longer stores its journal in etcd";
-  if (key == "replication.vm-keys") return "use 'vxs --host NAME' to read a VM's nodes";
-  return {};
+bool is_removed_key(std::string_view key) noexcept {
+  return key == "replication.journal" || key == "replication.budget" ||
+         key == "replication.vm-keys";
 }
 
 bool is_copies_key(std::string_view key) noexcept {

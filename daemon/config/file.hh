@@ -16,9 +16,9 @@ namespace vxs::config {
 /// wrong type or an invalid value.
 [[nodiscard]] Result<Config> parse_files(const ConfigFiles& files, Config defaults);
 
-/// Returns what to do instead of using a key that has been removed, such as "replication.journal",
-/// or "" for any other key.
-[[nodiscard]] std::string_view removed_key_advice(std::string_view key) noexcept;
+/// Returns whether a key, such as "replication.journal", only causes a warning. The previous
+/// release accepted these keys, and an unknown key would prevent all disk locks.
+[[nodiscard]] bool is_removed_key(std::string_view key) noexcept;
 
 /// Returns whether a key in [replication], such as "replication.copies-dir", is part of Config. The
 /// others are options of vxenstored-replicate.

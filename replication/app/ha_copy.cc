@@ -71,7 +71,7 @@ Result<void> HaCopy::describe(HistoryReport& report, const std::stop_token& stop
   if (lines.size() < 2) return io_error("vxenstored-copy returned an invalid description");
   report.seq = parse_integer<Seq>(lines[0]).value_or(0);
   report.last_missing = parse_integer<Seq>(lines[1]).value_or(0);
-  report.rules.added.insert(lines.begin() + 2, lines.end());  // 0.3.0 did not report them.
+  report.rules.added.insert(lines.begin() + 2, lines.end());  // the repository's own rules
   described_stamp_ = state->stamp;
   return {};
 }

@@ -262,7 +262,7 @@ class HistorySharer {
     if (member == nullptr || found == reports_.end() || found->second.term != view_.term ||
         !found->second.followers.contains(host_)) {
       return rejected(view_.leader +
-                      " does not offer its history; it may run version 0.3.0, not be recording, or "
+                      " does not offer its history; it may not be recording, or "
                       "be unable to fetch this host's more complete copy");
     }
     const HistoryReport& leader = found->second;
@@ -402,7 +402,7 @@ class HistorySharer {
     const auto is_within = [this](Seq seq, Seq limit) { return seq + limit >= view_.seq; };
     grant.copies.clear();
     grant.has_unknown_copy = !grant.may_write || !has_caught_up();
-    // A member without a report may be upgrading from 0.3.0, and bring the records of our gap.
+    // A member without a report may yet start, and bring the records of our gap.
     if (peers().size() + 1 < view_.members.size() && own_.last_missing != 0 &&
         is_within(own_.last_missing, kMaxRecordsForCopy))
       grant.has_unknown_copy = true;

@@ -99,31 +99,6 @@ void add_common(CLI::App& app, ParsedArgs& parsed) {
       ->type_name("DIR");
 }
 
-void warn_removed(std::string_view subject, std::string_view advice) {
-  fmt::print(stderr, "vxenstored-replicate: warning: {} has been removed and is ignored; {}\n",
-             subject, advice);
-}
-
-/// Accepts the options of version 0.3.0, which an edited systemd unit may still pass.
-void add_removed_options(CLI::App& mirror) {
-  const auto add = [&mirror](const std::string& name, std::string_view key, int min, int max) {
-    const auto warn = [name, key](const CLI::results_t& /*values*/) {
-      warn_removed(name, config::removed_key_advice(key));
-      return true;
-    };
-    mirror.add_option(name, CLI::callback_t(warn), "")
-        ->expected(min, max)
-        ->allow_extra_args(max > 1)
-        ->take_all()
-        ->group("")
-        ->configurable(false);
-  };
-  add("--journal", "replication.journal", 0, 0);
-  add("--journal-dir", "replication.journal", 1, 1);
-  add("--budget", "replication.budget", 1, 1);
-  add("--vm-keys", "replication.vm-keys", 1, 16);
-}
-
 void add_mirror(CLI::App& app, ParsedArgs& parsed) {
   CLI::App* mirror =
       cli11::add_subcommand(app, "mirror", "Publish this host's heartbeat, VMs and locks");
@@ -140,7 +115,6 @@ void add_mirror(CLI::App& app, ParsedArgs& parsed) {
           "--allow-duplicates", parsed.mirror.allow_duplicates,
           "Let the VMs with these names share a name or a\nwritable disk with VMs on other hosts")
       ->type_name("GLOB...");
-  add_removed_options(*mirror);
 }
 
 void add_serve(CLI::App& app, ParsedArgs& parsed) {
@@ -233,7 +207,7 @@ void add_copies(CLI::App& pool, CopiesOptions& options) {
   copies->footer(
       "Examples:\n"
       "  vxs pool copies                  List each copy with its age and size\n"
-      "  vxs pool copies --enable         Start to keep copies in an upgraded pool\n"
+      "  vxs pool copies --enable         Keep the copies wherever etcd runs\n"
       "  vxs pool copies --delete host-a  Delete the history of a removed host\n");
   copies->add_flag("--enable", options.enable, "Keep the copies on the machines that run etcd");
   copies->add_option("--holders", options.holders, "Keep the copies on these machines")
@@ -400,13 +374,7 @@ CLI::App* command_for_key(CLI::App& app, std::string_view key) {
 /// line has set that option. Ignores the daemon's keys.
 Result<void> apply_assignment(const config::Assignment& assignment, CLI::App& app) {
   std::string_view key = assignment.key;
-  if (config::is_copies_key(key)) return {};
-  if (const std::string_view advice = config::removed_key_advice(key); !advice.empty()) {
-    // The hotplug script reports the output of `lock` as the reason for a refusal.
-    if (!app.got_subcommand("lock"))
-      warn_removed(fmt::format("{}: '{}'", assignment.location, key), advice);
-    return {};
-  }
+  if (config::is_copies_key(key) || config::is_removed_key(key)) return {};
   CLI::App* command = nullptr;
   if (consume_prefix(key, "ha-store.")) {
     command = app.get_subcommand("serve");

@@ -12,7 +12,6 @@
 #include "replication/app/copy_service.hh"
 #include "replication/holder/copy_files.hh"
 #include "replication/locks/lock_store.hh"
-#include "replication/vms/old_mirrors.hh"
 #include "replication/vms/pool_vms.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/json/json_line.hh"
@@ -53,17 +52,6 @@ Result<void> change_holders(Context& context, const std::vector<std::string>& na
   VXS_TRY(put_as_administrator(*etcd, select_holders(names)));
   fmt::print("The copies of the hosts' histories are kept on {}.\n",
              names.empty() ? "the machines that run etcd" : fmt::to_string(fmt::join(names, ", ")));
-  const auto old = delete_old_mirrors(*etcd, std::time(nullptr));
-  if (!old) {
-    fmt::print(stderr, "warning: cannot delete the old journal mirrors: {}\n", old.error().text());
-    return {};
-  }
-  for (const std::string& host : old->deleted)
-    fmt::print("Deleted the journal mirror of {} from etcd.\n", host);
-  for (const std::string& host : old->running)
-    fmt::print(stderr,
-               "warning: {} still runs 0.3.0, and mirrors its journal until it is upgraded\n",
-               host);
   return {};
 }
 

@@ -137,11 +137,6 @@ EarlyExit make_early_exit(const CLI::App& app, const CLI::ParseError& error) {
   if (error.get_name() == "CallForVersion" || (unparsed == "version" && &command == &app)) {
     return {0, fmt::format("vxenstored-replicate {}\n", vxs::version())};
   }
-  if (unparsed == "open" && app.got_subcommand("pool")) {
-    return {2,
-            "vxs pool: 'open' has been removed; run 'vxs --host NAME COMMAND' to read the history "
-            "of another host\n"};
-  }
   if (error.get_name() == "CallForHelp" || unparsed == "help") return {0, help_text(app, command)};
   return {2, fmt::format("vxenstored-replicate: {}\n{}Run '{} --help' for more information.\n",
                          describe_error(error, command, unparsed), usage_line(command),

@@ -47,7 +47,7 @@ void Mirror::try_to_acquire(const KeyPoller& poller) {
                     "same name, or another vxenstored-replicate is running on this host",
                     options().store, latest_seen().host, latest_seen().id)});
   }
-  // Version 0.3.0 could store the host's journal in etcd, including its secrets.
+  // An early release may have left a journal, with its secrets, under this host's name.
   send(next_term_key(LeaderKey::State::kMirroring),
        {.deleted_prefixes = {journal_prefix(options().store)}, .puts = {}});
   phase_ = Acquiring{};

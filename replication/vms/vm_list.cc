@@ -43,7 +43,6 @@ void VmList::load(const std::vector<KeyValue>& keys) {
   }
   const std::string key = prefix_ + std::string(kLastBootKey);
   if (last_boot && last_boot->boot_id == boot_id_) {
-    // Serialising the entries again drops the guests' values that version 0.3.0 published.
     desired_[key] = last_boot_to_json(*last_boot);
     if (has_domains_) return;
     // Assume that these VMs are still running until the first update from Xenstore.

@@ -113,12 +113,6 @@ if [ "$1" = 0 ]; then
   rmdir /etc/vxenstored/vxenstored.d /etc/vxenstored 2>/dev/null || :
 fi
 
-%triggerun replicate -- %{name}-replicate < 0.3.1
-# A witness of 0.3.0 ran only etcd. It now also keeps copies of the histories.
-if [ "$2" != 0 ] && [ -d /run/systemd/system ] && [ -d /etc/vxenstored/pool/etcd ]; then
-  %{_prefix}/lib/vxenstored/pool-setup upgrade-witness >/dev/null || true
-fi
-
 %files
 %license LICENSE tools/packaging/debian/copyright
 # Messages refer to the documents by this path, which is not every distribution's default.

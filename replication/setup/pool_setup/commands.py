@@ -338,12 +338,3 @@ def renew(_options):
     plan.add(f"replace the certificates in {local.DIRECTORY}", local.write_credentials,
              certificates.issue(machine, local.read_credentials(machine)))
     return plan
-
-
-def upgrade_witness(_options):
-    """The packages run this after an upgrade from 0.3.0, whose witnesses ran only etcd."""
-    plan, state = Plan("Done."), State.load()
-    if state and state.machine.is_witness and local.is_active(local.ETCD_UNIT):
-        plan.add("start vxenstored-replicate.service",
-                 run, "systemctl", "enable", "--now", "vxenstored-replicate")
-    return plan

@@ -66,9 +66,6 @@ def _parser():
     _add_command(parsers, commands.renew, "renew the certificates",
                  "Renew this machine's certificates")
 
-    _add_command(parsers, commands.upgrade_witness, "upgrade the witness",
-                 "Start the pool's service if this machine is a witness")
-
     _add_command(parsers, authority.replace_ca, "replace the CA",
                  "Replace the CA and all keys; the other machines must then join again")
 

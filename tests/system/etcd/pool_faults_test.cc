@@ -114,7 +114,7 @@ class PoolFaults : public testing::Test {
   std::unique_ptr<replication::Etcd> client_ = etcd_.connect_with_retries();
 };
 
-TEST_F(PoolFaults, GuestsValuesNeverReachEtcdDespiteRemovedOptions) {
+TEST_F(PoolFaults, GuestsValuesNeverReachEtcd) {
   support::FakeMachine machine;
   const support::AgedVxenstored host({.machine = machine.dir()});
   support::WireClient toolstack(host.socket_path());
@@ -122,14 +122,10 @@ TEST_F(PoolFaults, GuestsValuesNeverReachEtcdDespiteRemovedOptions) {
   support::FakeGuest guest(machine.machine(), 1);
   for (const char* node : {"data", "control/shutdown", "attr/vif/0/ipv4/0"})
     ASSERT_EQ(support::write(guest, node, "secret"), "");
-  const auto mirror = start_mirror("host-a", host.socket_path(),
-                                   {"--journal", "--journal-dir", host.journal_dir(), "--budget",
-                                    "8MiB", "--vm-keys", "data", "name"});
+  const auto mirror = start_mirror("host-a", host.socket_path());
   ASSERT_TRUE(support::eventually([&] {
     return pool({"vms", "tenant"}).exit_code == 0;
   })) << output("host-a");
-  for (const std::string option : {"--journal", "--journal-dir", "--budget", "--vm-keys"})
-    EXPECT_THAT(output("host-a"), HasSubstr("warning: " + option + " has been removed"));
   const auto page = client_->read({.from = "/", .to = "0"}).value();
   for (const auto& key : page.keys) EXPECT_THAT(key.value, Not(HasSubstr("secret"))) << key.key;
 }

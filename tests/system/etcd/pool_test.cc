@@ -261,7 +261,6 @@ TEST(ReplicateOptions, ReportsUsageErrors) {
   EXPECT_THAT(usage_error({"pool", "vms", "--host"}), HasSubstr("missing value for --host"));
   EXPECT_THAT(usage_error({"pool", "bootstrap"}),
               HasSubstr("STORE is required\nUsage: vxs pool bootstrap "));
-  EXPECT_THAT(usage_error({"pool", "open", "a", "--", "vxs", "log"}), HasSubstr("vxs --host"));
   EXPECT_THAT(usage_error({"serve", "--ttl", "1000"}),
               HasSubstr("--ttl: invalid value '1000': expected a duration from 500ms to 10m"));
 }

@@ -2,10 +2,8 @@
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
-#include "replication/vms/old_mirrors.hh"
 #include "replication/vms/pool_vms.hh"
 #include "replication/vms/vm_list.hh"
-#include "tests/support/replication/fake_etcd.hh"
 
 namespace vxs::test {
 namespace {
@@ -251,35 +249,6 @@ TEST_F(VmListTest, EscapesNamesAndLimitsLastBootSize) {
   const std::string text = last_boot_to_json(last_boot);
   EXPECT_LT(text.size(), 600'000u);
   EXPECT_GT(parse_last_boot(text)->vms.size(), 2'000u);
-}
-
-TEST(OldMirrorsTest, DeletesOnlyTheDataOfHostsThatAreDown) {
-  FakeEtcd etcd;
-  const std::string old = R"({"data/key":"secret","domid":5,"name":"web","since":"t1"})";
-  const auto add = [&](const std::string& name, LeaderKey::State state, std::int64_t time) {
-    const LeaderKey key{
-        .host = name, .id = "1", .term = 1, .state = state, .time = format_timestamp(time)};
-    const Transaction keys{
-        .puts = {{leader_key_name(name), format_leader_key(key)},
-                 {journal_prefix(name) + "chunk", "secret"},
-                 {vm_prefix(name) + uuid(1), old},
-                 {vm_prefix(name) + "last-boot",
-                  fmt::format(R"({{"boot":"1","vms":{{"{}":{}}}}})", uuid(1), old)}}};
-    ASSERT_EQ(etcd.commit(keys).error, "");
-  };
-  add("dead", LeaderKey::State::kMirroring, 0);
-  add("stopped", LeaderKey::State::kStopped, 100);
-  add("kept-live", LeaderKey::State::kMirroring, 100);
-  add("kept-ha", LeaderKey::State::kResigned, 0);
-  const OldMirrors mirrors = delete_old_mirrors(etcd, 100).value();
-  EXPECT_THAT(mirrors.deleted, ElementsAre("dead", "stopped"));
-  EXPECT_THAT(mirrors.running, ElementsAre("kept-live"));
-  const Page page = etcd.read({.from = "/", .to = "0"}).value();
-  EXPECT_THAT(page.keys, SizeIs(14));
-  for (const KeyValue& entry : page.keys) {
-    if (entry.key.find("kept") != std::string::npos) continue;
-    EXPECT_THAT(entry.value, testing::Not(testing::HasSubstr("secret"))) << entry.key;
-  }
 }
 
 PoolStore host(std::string name, std::int64_t heartbeat_age, std::vector<VmEntry> vms) {
