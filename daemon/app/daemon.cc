@@ -57,7 +57,7 @@ Result<void> Daemon::start(supervisor::InheritedState& inherited, StartTimes& ti
       seq != 0) {
     initial = {recovered.head->tree(), seq, clock_.wall_us(), recovered.report.system};
   }
-  VXS_TRY(service_.resume(diagnostics_, inherited.update == supervisor::UpdateRole::kTrial, times));
+  VXS_TRY(service_.resume(diagnostics_, times));
   set_up_history(std::move(initial));
   set_up_checkpoints();
   set_up_live_update();
@@ -222,7 +222,6 @@ void Daemon::run() {
                                                  .on_tick = [this] { has_deferred_work_ = true; }});
   history_->update();
   start_supervisor_client();
-  server().lifecycle().pause_cleanup(false);
   service_.transports().start();
   if (service_.sessions().has_dropped_clients()) {
     const auto recorded =

@@ -62,9 +62,8 @@ Result<void> Service::recover(supervisor::InheritedState& inherited, UpdateStart
   return {};
 }
 
-Result<void> Service::resume(Diagnostics& diagnostics, bool is_update, StartTimes& times) {
+Result<void> Service::resume(Diagnostics& diagnostics, StartTimes& times) {
   create_server(diagnostics);
-  server_->lifecycle().pause_cleanup(is_update);
   // Open the trace only after the server has computed the quota usage of the recovered state, so
   // that those accounting updates are not traced.
   diagnostics.open_trace(resources_.config);

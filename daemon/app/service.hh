@@ -27,8 +27,8 @@ class Service {
   [[nodiscard]] Result<void> recover(supervisor::InheritedState& inherited, UpdateStart& update,
                                      StartTimes& times);
   /// Creates the server, and resumes the domains and connections. Call this after recover().
-  /// `diagnostics` must outlive this object. If `is_update`, calls Lifecycle::pause_cleanup().
-  [[nodiscard]] Result<void> resume(Diagnostics& diagnostics, bool is_update, StartTimes& times);
+  /// `diagnostics` must outlive this object.
+  [[nodiscard]] Result<void> resume(Diagnostics& diagnostics, StartTimes& times);
 
   /// Runs the event loop once: reads requests, executes them and sends the replies.
   void serve_once();

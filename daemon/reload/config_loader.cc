@@ -87,7 +87,7 @@ Result<config::Config> ConfigLoader::first_config(Result<config::Config> current
         merged && !has_entry(merged->journal_dir) && has_entry(salvaged->journal_dir);
     if (!is_moved) return merged;
   }
-  // Version 0.3.0 saves no configuration for the boot, and a full /run prevents it too.
+  // A full /run may have prevented the previous daemon from saving its configuration.
   if (has_entry(process::socket_lock_path(salvaged->socket_path)) &&
       !has_entry(salvaged->journal_dir)) {
     return invalid(current.error().text() +

@@ -31,10 +31,9 @@ std::optional<SavedConfiguration> decode_saved(const std::string& bytes) {
   std::string_view remaining = file.contents;
   auto startup = config::consume_config_files(remaining);
   auto latest = config::consume_config_files(remaining);
-  if (!startup || !latest) return std::nullopt;
-  // Version 0.3.0 neither writes nor reads the third list.
-  auto history = config::consume_config_files(remaining).value_or(*startup);
-  return SavedConfiguration{*std::move(startup), *std::move(latest), std::move(history)};
+  auto history = config::consume_config_files(remaining);
+  if (!startup || !latest || !history) return std::nullopt;
+  return SavedConfiguration{*std::move(startup), *std::move(latest), *std::move(history)};
 }
 
 }  // namespace

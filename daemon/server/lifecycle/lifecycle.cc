@@ -598,7 +598,7 @@ void Lifecycle::mark_dead(DomId domid, std::string_view reason) {
 void Lifecycle::clean_up_batch() {
   // The node index may still be incomplete after a restart.
   cleanup_pending_ = !dead_domains_.empty();
-  if (is_cleanup_paused_ || (cleanup_pending_ && !cleaner_.build_index())) return;
+  if (cleanup_pending_ && !cleaner_.build_index()) return;
   if (next_cleanup_ == 0) cleanup_needs_space_ = false;
   const std::uint64_t nodes = head_.tree().node_count();
   const std::uint64_t events = delivery_.fired_count();

@@ -142,9 +142,6 @@ class Lifecycle {
   /// large one does not delay the release of the others. Call this in every loop iteration while
   /// cleanup_pending() is true.
   void clean_up_batch();
-  /// While `paused`, clean_up_batch() does nothing. A live update pauses it until it has succeeded,
-  /// because version 0.3.0 would list a removed domain's permission entries for ever.
-  void pause_cleanup(bool paused) noexcept { is_cleanup_paused_ = paused; }
   /// Retries operations that failed because of a journal or Xen error. Cheap if there are none.
   void retry();
   [[nodiscard]] bool needs_retry() const noexcept {
@@ -292,7 +289,6 @@ class Lifecycle {
   std::map<DomId, std::string_view> dead_domains_;
   DomId next_cleanup_ = 0;  ///< the lowest domid that has not had its turn in this round
   bool cleanup_pending_ = false;
-  bool is_cleanup_paused_ = false;
   bool cleanup_needs_space_ = false;  ///< a domain missed its turn in this round or the last one
   std::optional<DomId> blocking_domain_;
   /// The reason of each domain's last announced shutdown, until the next RESUME or INTRODUCE.

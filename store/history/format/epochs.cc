@@ -19,8 +19,8 @@ std::string format_boundary(const EpochBoundary& boundary) {
                      boundary.heads[kMainBranch].hex(), boundary.heads[kFailedBranch].hex());
 }
 
-/// Parses "NUMBER TREE_BYTES IS_ADOPTED IS_SET_ASIDE START END [DATES]". Version 0.3.0 neither
-/// reads nor writes the dates.
+/// Parses "NUMBER TREE_BYTES IS_ADOPTED IS_SET_ASIDE START END [DATES]". The dates are absent
+/// from a history that 0.3.0 wrote last.
 std::optional<Epoch> parse_epoch(std::string_view line) {
   bool is_valid = true;
   const auto set = [&is_valid](auto& field, const auto& parsed) {

@@ -85,7 +85,7 @@ struct Epoch {
   bool is_set_aside = false;  ///< It is damaged, and its packs are in kDamagedDirectory.
   /// In the saved list, those of the current epoch must still be extended to the heads.
   EpochDates dates{};
-  /// Version 0.3.0 wrote the list, so `dates` are those of the boundaries. Not saved.
+  /// It was adopted, or listed without dates, so `dates` are those of the boundaries. Not saved.
   bool has_estimated_dates = false;
 
   /// Returns true if the packs with this number in their name belong to the epoch.

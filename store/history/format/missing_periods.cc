@@ -17,8 +17,6 @@ namespace {
 constexpr std::string_view kMissingFile = "missing";
 /// Bounds the work for a forged file.
 constexpr std::size_t kMaxMissingLines = 2 * kMaxPeriodsPerCause * kLossInfo.size();
-/// Written by 0.3.0: "END FIRST LAST REASON".
-constexpr std::string_view kLastGapFile = "last-gap";
 
 Seq consume_seq_word(std::string_view& line) {
   return parse_integer<Seq>(consume_until(line, ' ')).value_or(0);
@@ -99,14 +97,6 @@ std::vector<MissingPeriod> read_missing_periods(RepositoryFiles& files) {
     if (epoch.is_set_aside)
       add_missing_period(periods, MissingPeriod::of(epoch, LossCause::kDamage));
   }
-  const std::string last_gap = files.read_state(kLastGapFile).value_or("");
-  if (std::string_view rest = last_gap; !rest.empty()) {
-    std::string_view line = consume_until(rest, '\n');
-    const std::int64_t time_us = consume_time_word(line);
-    const Seq first = consume_seq_word(line);
-    const Seq last = consume_seq_word(line);
-    add_missing_period(periods, {cause_of_reason(line), first, last, 0, time_us, time_us});
-  }
   return periods;
 }
 
@@ -131,9 +121,8 @@ std::string format_missing_periods(std::span<const MissingPeriod> periods) {
 
 Result<void> write_missing_periods(RepositoryFiles& files, std::span<const MissingPeriod> periods) {
   const std::string text = format_missing_periods(periods);
-  if (files.read_verified_state(kMissingFile) != text)
-    VXS_TRY(files.write_state(kMissingFile, text));
-  return files.remove(fmt::format("vxenstored/{}", kLastGapFile));
+  if (files.read_verified_state(kMissingFile) == text) return {};
+  return files.write_state(kMissingFile, text);
 }
 
 }  // namespace vxs::store

@@ -39,8 +39,8 @@ struct MissingPeriod {
   friend bool operator==(const MissingPeriod&, const MissingPeriod&) = default;
 };
 
-/// Returns the periods in the order of their recording, including those that 0.3.0 has left in
-/// other files. A file that cannot be read contributes none.
+/// Returns the periods in the order of their recording, and those of the epochs that are set
+/// aside. A file that cannot be read contributes none.
 [[nodiscard]] std::vector<MissingPeriod> read_missing_periods(RepositoryFiles& files);
 /// Adds `period` to the list. It supersedes an interrupted attempt to record the same records, and
 /// extends an adjacent removal with the same cause.

@@ -333,7 +333,7 @@ Result<void> EpochSet::resume_replacement() {
   const EpochBoundary end = std::exchange(epochs_.back().end, {});
   const ObjectId main = VXS_TRY(read_intact_ref(files_, RepositoryFiles::kMain));
   if (main == old || main == end.heads[kMainBranch]) return move_heads({end.heads, end.seq});
-  // Version 0.3.0 has continued the history.
+  // The history has continued without the replacement, which is therefore obsolete.
   return files_.remove(fmt::format("vxenstored/{}", kNextEpochsFile));
 }
 

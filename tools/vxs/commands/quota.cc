@@ -204,8 +204,8 @@ void write_details(Output& out, const client::DomainUsage& domain, const GuestDe
   }
 }
 
-/// Collects the details of guests. They are optional, so errors are ignored: the daemon may be an
-/// older version, or the history may be disabled.
+/// Collects the details of guests. They are optional, so errors are ignored: the history may be
+/// disabled, for example.
 class DetailsReader {
  public:
   /// If `is_single_domain` is false, refusals are omitted, and subtrees are queried only for the

@@ -198,7 +198,7 @@ void write_problems(const Context& context, const std::vector<Problem>& problems
   out.write("\n");
 }
 
-/// False for version 0.3.0, and if Xen does not let the daemon list the domains.
+/// False if Xen does not let the daemon list the domains.
 bool sees_zombies(const client::Status& daemon) { return !daemon.rings || daemon.zombie_domains; }
 
 /// Prints one row for each component, truncated at the terminal's width.

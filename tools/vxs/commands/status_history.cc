@@ -23,7 +23,7 @@ namespace {
 using ExpiryPreview = std::map<store::EpochNumber, store::LossCause>;
 
 /// Returns the epochs that the limits in the configuration file delete, or nullopt if the file is
-/// invalid or the daemon has the rules of version 0.3.0.
+/// invalid or the epochs' dates are only estimates.
 std::optional<ExpiryPreview> preview_limits(const HistoryReach& reach, const Location& location,
                                             const reader::Repository& repository) {
   const store::Epoch& current = reach.usage.epochs.back().epoch;
@@ -88,8 +88,8 @@ void write_notable_epochs(Output& out, const reader::HistoryUsage& usage) {
 void write_expiry_preview(Output& out, const reader::HistoryUsage& usage,
                           const std::optional<ExpiryPreview>& preview) {
   if (!preview) {
-    return write_retention_row(
-        out, "to delete", "unknown: needs a valid configuration and a daemon newer than 0.3.0");
+    return write_retention_row(out, "to delete",
+                               "unknown: needs a valid configuration and the dates of the epochs");
   }
   const auto cause_of = [&preview](const reader::EpochUsage& each) {
     const auto found = preview->find(each.epoch.number);

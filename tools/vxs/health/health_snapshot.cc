@@ -62,10 +62,8 @@ void correct_gap_time(store::MissingPeriod& gap, std::int64_t now_us) {
 }
 
 void correct_history_lag(client::Status& daemon) {
-  auto& lag = daemon.history_lag_records;
-  if (lag) lag = store::seq_distance(0, *lag).records;  // 0.3.0 counts skipped numbers.
   // The repository has not been opened, so its end is unknown.
-  if (daemon.history_seq == Seq{0}) lag.reset();
+  if (daemon.history_seq == Seq{0}) daemon.history_lag_records.reset();
 }
 
 /// Two timeouts, for the host's store and an HA store, fit into one scrape.

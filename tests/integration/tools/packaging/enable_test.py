@@ -77,7 +77,7 @@ class XapiHost(unittest.TestCase):
             self.run_script("--next-boot", name="vxenstored-disable")
             self.assertEqual(self.read(SETTINGS), settings)
 
-    def test_removes_the_setting_that_0_3_0_forced(self):
+    def test_removes_a_setting_that_is_no_longer_needed(self):
         (self.root / "xapi/oxenstored").rename(self.root / "usr/sbin/oxenstored")
         self.write("running", "")
         self.write(SETTINGS, f"XENSTORED={self.root}/usr/sbin/vxenstored\n")
