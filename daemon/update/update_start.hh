@@ -23,7 +23,7 @@ class UpdateStart {
   explicit UpdateStart(supervisor::Client& supervisor) noexcept : supervisor_(supervisor) {}
 
   /// Takes the update marker from `inherited` and reads it. Fails if this is the new binary and the
-  /// marker cannot be read.
+  /// marker cannot be read, or is from an unsupported release.
   Result<void> load_marker(supervisor::InheritedState& inherited);
   /// Returns true while this is the new binary and it must not modify any state yet.
   [[nodiscard]] bool on_trial() const noexcept {

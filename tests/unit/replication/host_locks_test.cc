@@ -518,7 +518,7 @@ TEST_F(PoolLock, RejoinIsNoRestoreAndReportsOnlyTheDisksInUse) {
   ASSERT_EQ(a.attach() + a.attach(web1(2, "running")), "");
   ASSERT_TRUE(a.save());
   const std::string epoch = etcd.keys().at(kEpochKey).value;
-  // A release by 0.3.0, which does not list it.
+  // A release that the pool does not list.
   (void)etcd.commit({.deleted_prefixes = {kLockPrefix}});
   remove_and_add("a");
   EXPECT_EQ(a.sync(), "");

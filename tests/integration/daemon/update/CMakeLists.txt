@@ -45,6 +45,10 @@ vxs_add_test(released_state
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/releases/run ${PROJECT_BINARY_DIR}
   RUNS other_boot vxenstored vxs)
 
+vxs_add_test(unsupported_release
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/releases/unsupported_test.py
+  RUNS simulated_host)
+
 vxs_preload_library(hang_before_ready releases/hang_before_ready.cc)
 
 # Needs a build of 0.4.0, so only `tests/long upgrade` runs it.
