@@ -15,8 +15,8 @@ constexpr std::uint64_t kReadBytes = 4096;  // The smallest unit that the kernel
 tl::unexpected<Error> unsupported_format(const std::string& path, const std::string& cause) {
   return rejected("cannot read " + path + ": " + cause + ". The file is unchanged",
                   "run the vxenstored version that wrote it, or save the state with that version's "
-                  "'vxs export', "
-                  "move the journal directory and history.git aside, and run 'vxs import'");
+                  "'vxs export', move the journal directory and history.git aside, and run "
+                  "'vxs import'");
 }
 
 bool is_unreadable(const Error& error) noexcept {
