@@ -40,12 +40,13 @@ class UnsupportedRelease(unittest.TestCase):
         host.sync()
         self.assertEqual(host.vxs("read", "web1:data/note").stdout, "kept\n")
 
-    def test_vxs_neither_reports_good_health_nor_modifies_the_history(self):
+    def test_vxs_warns_and_does_not_modify_the_history(self):
         self.host.write("/note", "private")
         self.host.sync()
-        for command in ["status"], ["pin", "add", "mark"], ["redact", "--yes", "/note"]:
+        self.assertRegex(self.host.vxs("status").stdout, ADVICE)
+        for command in ["pin", "add", "mark"], ["redact", "--yes", "/note"]:
             result = self.host.vxs(*command, check=False)
-            self.assertRegex(result.stdout + result.stderr, ADVICE)
+            self.assertRegex(result.stderr, ADVICE)
             self.assertEqual(result.returncode, 1, command)
 
 

@@ -279,9 +279,9 @@ TEST_P(Upgrade, DeliversDeferredEvents) {
   for (const auto& path : paths) ASSERT_EQ(read(dom0_, path), "v");
 }
 
-// Each step of the clean-up removes only a few hundred of the nodes that the dead domains own.
+// Each step of the clean-up removes only 32 KiB of one domain's paths, so long names prolong it.
 TEST_P(Upgrade, CompletesUnfinishedCleanUp) {
-  constexpr std::size_t kNodes = 1200, kOwnedNodes = 2000;
+  constexpr std::size_t kNodes = 1200, kOwnedNodes = 160;
   std::vector<std::uint32_t> domids(20);
   std::iota(domids.begin(), domids.end(), 20U);
   std::string permissions = zstrings({"n0", "r1"});
@@ -289,7 +289,7 @@ TEST_P(Upgrade, CompletesUnfinishedCleanUp) {
     add_guest(domid);
     permissions += zstrings({fmt::format("r{}", domid)});
     for (std::size_t i = 0; i < kOwnedNodes; ++i)
-      ASSERT_EQ(write(dom0_, fmt::format("/local/domain/{}/data/{}", domid, i), ""), "");
+      create(fmt::format("/owned/{}/{:02000}", domid, i), zstrings({fmt::format("n{}", domid)}));
   }
   create("/shared", permissions);
   for (std::size_t i = 0; i < kNodes; ++i)
@@ -325,6 +325,7 @@ TEST_P(Upgrade, CompletesUnfinishedCleanUp) {
     EXPECT_THAT(events, testing::IsSupersetOf({home, fmt::format("@releaseDomain/{}", domid)}));
   }
   EXPECT_EQ(read(add_guest(domids.back()), "/shared/0"), "EACCES");
+  EXPECT_EQ(dump_store(dom0_, "/owned").size(), domids.size() + 1);
   const StoreDump shared = dump_store(dom0_, "/shared");
   EXPECT_EQ(shared.size(), kNodes + 1);
   for (const auto& [path, node] : shared) ASSERT_EQ(node.perms, zstrings({"n0", "r1"})) << path;
