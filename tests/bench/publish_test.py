@@ -1,11 +1,12 @@
 """Checks that `publish` fits the benchmark's rows and the documents that it rewrites."""
 import json
-import os
 import pathlib
 import runpy
 import shutil
 import tempfile
 import unittest
+
+from programs import BUILD
 
 PUBLISH = runpy.run_path(str(pathlib.Path(__file__).with_name("publish")))
 DOCUMENTS = ("README.md", "docs/explanation/performance.md")
@@ -13,7 +14,7 @@ DOCUMENTS = ("README.md", "docs/explanation/performance.md")
 
 class Publish(unittest.TestCase):
     def test_replaces_figures_and_gives_range_of_both_workloads(self):
-        listed = PUBLISH["output_of"](os.environ["VXS_BUILD_DIR"] + "/tests/bench/benchmark", "--list")
+        listed = PUBLISH["output_of"](BUILD / "tests/bench/benchmark", "--list")
         values = {"vm-start-100": 0.11, "detached-start-100": 0.33}
         rows = [{"name": name, "value": values.get(name, 1), "measured": 2}
                 for name, *_ in map(str.split, listed.splitlines())]

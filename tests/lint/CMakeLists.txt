@@ -24,7 +24,7 @@ vxs_add_test(metrics_doc COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}
 # Third-party files have copyright entries, and the packaging files agree on the version.
 vxs_add_test(packaging COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/packaging_test.py)
 
-# Tests wait for conditions, and each remaining sleep states its reason.
+# Each sleep in a test states its reason, and the Python tests use the shared fixtures.
 vxs_add_test(sleeps COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/sleeps_test.py)
 
 # The summary of tools/check reports the skipped tests.

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Checks that each sleep in the tests states its reason. See "Timing" in tests/README.md."""
+"""Checks that the tests justify each sleep and use the shared fixtures. See tests/README.md."""
 
 import pathlib
 import re
@@ -14,6 +14,28 @@ CALL = (r"\b(sleep(_for|_until)?|usleep|(clock_)?nanosleep|waitForTimeout)\("
         r"|\bpoll\((nullptr|NULL)|\bsetTimeout\(.*, *\w+\)")
 COMMAND = r"""\bsleep +["']?[0-9.$]"""
 REASON = re.compile(r"\s*(//|#) Delay: \S")
+
+# The names in support/programs.py, and the signs of a private copy of each.
+FIXTURES = {
+    "BUILD": r"environ\S*VXS_BUILD_DIR",
+    "Daemon": r"--no-fork",
+    "Etcd": r"--listen-client-urls",
+    "free_port": r"getsockname\(",
+    "import_recording": r"decompress.*fast-export",
+    "run_vxs": r"""(?i:build) / "tools/vxs"|subprocess\.\w+\(\s*\[(VXS|"vxs")""",
+    "wait_until": r"def wait_until\(|Delay: the polling interval",
+}
+# These files act on machines that have their own namespaces.
+OWN_FIXTURES = {
+    "system/etcd/fake_system.py": {"wait_until"},
+    "system/etcd/machines.py": {"Daemon", "wait_until"},
+    "system/etcd/pool_upgrade_test.py": {"Daemon"},
+    "system/etcd/procedures/administrator.py": {"wait_until"},
+}
+
+
+def private_fixtures(text):
+    return {name for name, pattern in FIXTURES.items() if re.search(pattern, text)}
 
 
 def bare_sleeps(text, is_script):
@@ -46,6 +68,20 @@ class Sleeps(unittest.TestCase):
         if found:
             self.fail("wait for a condition instead of sleeping (see tests/README.md):\n"
                       + "\n".join(found))
+
+
+class Fixtures(unittest.TestCase):
+    def test_detects_the_originals(self):
+        self.assertEqual(private_fixtures((TESTS / "support/programs.py").read_text().replace("\n", " ")),
+                         set(FIXTURES))
+
+    def test_no_python_test_has_a_private_copy(self):
+        for path in sorted(set(TESTS.rglob("*.py")) - {SELF, TESTS / "support/programs.py"}):
+            if not any(map(path.is_relative_to, EXEMPT)):
+                name = str(path.relative_to(TESTS))
+                with self.subTest(name):
+                    self.assertEqual(private_fixtures(path.read_text()) - OWN_FIXTURES.get(name, set()), set(),
+                                     "use tests/support/programs.py")
 
 
 if __name__ == "__main__":

@@ -9,7 +9,8 @@ import sys
 import time
 from pathlib import Path
 
-from simulated_host import BUILD, DAY, HOUR, SimulatedHost
+from programs import BUILD
+from simulated_host import DAY, HOUR, SimulatedHost
 from wire_client import Type
 
 DAYS = 180

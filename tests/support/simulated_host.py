@@ -17,34 +17,15 @@ import time
 import uuid
 from pathlib import Path
 
+from programs import BUILD, ENVIRONMENT, Daemon, run, run_vxs, wait_until
 from wire_client import TIMEOUT, Type, WireClient
 
-BUILD = Path(os.environ["VXS_BUILD_DIR"]).resolve()
 SECOND = 1_000_000
 MINUTE, HOUR, DAY = 60 * SECOND, 3600 * SECOND, 86400 * SECOND
 MIB = 1 << 20
 DISK_SIZE = 4096 * MIB
 STORE_GFN = 0xFEFFC  # kStoreGfn in fakexen/machine.hh
 WALL_OFFSET, UPTIME_OFFSET, DISK_TOTAL, DISK_FREE, ELAPSED = range(5)  # FakeClock in other_boot.cc
-ENVIRONMENT = {name: value for name, value in os.environ.items()
-               if not re.match(r"XENSTORED_|VXS_|GIT_|LC_|NOTIFY_SOCKET$", name)} | {
-    "TZ": "UTC0", "GIT_CONFIG_GLOBAL": "/dev/null", "GIT_CONFIG_NOSYSTEM": "1", "GIT_DEFAULT_REF_FORMAT": "files"}
-
-
-def wait_until(condition, description):
-    deadline, interval = time.monotonic() + TIMEOUT, 0.002
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until {description}"
-        # Delay: the polling interval.
-        time.sleep(interval)
-        interval = min(0.5, interval * 1.3)
-
-
-def run(*command, check=True, env=ENVIRONMENT):
-    result = subprocess.run(list(map(str, command)), env=env, stdin=subprocess.DEVNULL, capture_output=True,
-                            encoding="utf-8", errors="replace", timeout=5 * TIMEOUT, check=False)
-    assert result.returncode == 0 or (result.returncode > 0 and not check), result
-    return result
 
 
 def has_exited(pid):
@@ -126,15 +107,13 @@ class SimulatedHost(contextlib.AbstractContextManager):
         self._clock[UPTIME_OFFSET] = 20 * SECOND - uptime
         (self.run_dir / "machine").mkdir(parents=True)
         with open(self.dir / "log", "a") as log:
-            self.supervisor = subprocess.Popen(
-                [self.build / "daemon/vxenstored", "--no-fork", "--xen", "on", "--backoff-max", "20ms",
-                 "--pid-file", self.run_dir / "pid", *self.options, *options],
+            self.supervisor = Daemon(
+                self.run_dir, "--backoff-max", "20ms", *self.options, *options, build=self.build, xen="on",
                 env=self.environment | {
                     "FAKEXEN_DIR": self.run_dir / "machine",
                     "LD_PRELOAD": f"{BUILD}/tests/fakexen/libfakexen.so:{self.environment['LD_PRELOAD']}"},
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
-        self.client = WireClient()
-        wait_until(lambda: self.client.connect_ex(str(self.run_dir / "socket")) == 0, "the daemon listens")
+                stdout=log, stderr=log, start_new_session=True)
+        self.client = WireClient(self.supervisor.socket)
         self.client.call(Type.READ, "/")
 
     def shut_down(self):
@@ -196,7 +175,7 @@ class SimulatedHost(contextlib.AbstractContextManager):
                           "the settings are in effect")
 
     def vxs(self, *arguments, check=True):
-        return run(self.build / "tools/vxs", *self.options, *arguments, check=check, env=self.environment)
+        return run_vxs(*self.options, *arguments, build=self.build, check=check, env=self.environment, errors="replace")
 
     def git(self, *arguments):
         return run("git", "--git-dir", self.history, *arguments).stdout

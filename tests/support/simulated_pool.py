@@ -15,13 +15,13 @@ import random
 import shutil
 import signal
 import socket
-import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
 from aged_store import copy_aged_store
-from simulated_host import BUILD, ENVIRONMENT, SimulatedHost, run, wait_until
+from programs import BUILD, ENVIRONMENT, Background, Etcd, run, wait_until
+from simulated_host import SimulatedHost
 from wire_client import TIMEOUT, WireClient
 
 
@@ -82,8 +82,8 @@ class PoolHost(SimulatedHost):
         self.configure()
         command, environment = self._command(service)
         with open(self.dir / "log", "a") as log:
-            self.services[service] = subprocess.Popen(command, env=environment | variables, stdin=subprocess.DEVNULL,
-                                                      stdout=log, stderr=log, start_new_session=True)
+            self.services[service] = Background(*command, env=environment | variables, stdout=log, stderr=log,
+                                                start_new_session=True)
 
     def stop(self, service="mirror", how=signal.SIGTERM):
         if process := self.services.pop(service, None):
@@ -114,13 +114,13 @@ class SimulatedPool(contextlib.ExitStack):
 
     def __init__(self):
         super().__init__()
-        self.hosts, self.etcd = {}, None
+        self.hosts = {}
         self.network = self._reserve_network()
         self.url = f"https://{self.network}.254:12379"
         self.dir = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="vxs-pool-")))
         self._certificate("ca")
-        self.callback(self.stop_etcd)
         self.start_etcd()
+        self.callback(self.stop_etcd)
         self.etcdctl("user", "add", "root", "--no-password")
         self.etcdctl("user", "grant-role", "root", "root")
         self.etcdctl("auth", "enable")
@@ -155,28 +155,17 @@ class SimulatedPool(contextlib.ExitStack):
         return files
 
     def start_etcd(self):
-        files, peer = self.credentials("etcd"), f"http://{self.network}.254:12380"
-        with open(self.dir / "log", "a") as log:
-            self.etcd = subprocess.Popen(
-                ["etcd", "--data-dir", self.dir / "data", "--listen-client-urls", self.url, "--advertise-client-urls",
-                 self.url, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster",
-                 f"default={peer}", "--client-cert-auth", "--trusted-ca-file", files["ca"], "--cert-file",
-                 files["cert"], "--key-file", files["key"], "--enable-grpc-gateway=false", "--unsafe-no-fsync",
-                 "--quota-backend-bytes", str(256 << 20), "--auto-compaction-retention=5m"],
-                env=ENVIRONMENT | {"ETCD_UNSUPPORTED_ARCH": "arm64"}, stdout=log, stderr=log)
-        wait_until(lambda: self.etcd.poll() is not None or self.etcdctl("get", "/", check=False).returncode == 0,
-                   "etcd serves")
-        assert self.etcd.poll() is None, (self.etcd.returncode, (self.dir / "log").read_text()[-3000:])
+        server, root = self.credentials("etcd"), self.credentials("root")
+        self.etcd = Etcd(
+            self.dir, "--client-cert-auth", "--trusted-ca-file", server["ca"], "--cert-file", server["cert"],
+            "--key-file", server["key"], "--quota-backend-bytes", 256 << 20, "--auto-compaction-retention=5m",
+            url=self.url, client_options=["--cacert", root["ca"], "--cert", root["cert"], "--key", root["key"]])
 
     def stop_etcd(self):
-        if self.etcd:
-            self.etcd.terminate()
-            self.etcd.wait(TIMEOUT)
+        self.etcd.stop()
 
     def etcdctl(self, *arguments, check=True):
-        files = self.credentials("root")
-        return run("etcdctl", "--endpoints", self.url, "--cacert", files["ca"], "--cert", files["cert"],
-                   "--key", files["key"], "--dial-timeout=30s", "--command-timeout=30s", *arguments, check=check)
+        return self.etcd.etcdctl(*arguments, check=check)
 
     def administer(self, *arguments, check=True):
         """Runs a `vxs pool` command as etcd's root user."""

@@ -1,9 +1,9 @@
 """Notes on races that involve guests. See README.md."""
 
-import json
 import unittest
 
 from plain_test import races, seconds_between
+from programs import json_lines
 from simulated_host import SimulatedHost
 from wire_client import Type
 
@@ -18,7 +18,7 @@ class GuestsTest(unittest.TestCase):
 
     def log(self, path):
         self.host.sync()
-        return list(map(json.loads, self.host.vxs("log", "--json", "--graph", path).stdout.splitlines()))
+        return json_lines(self.host.vxs("log", "--json", "--graph", path))
 
     def test_a_stub_domain_is_granted_access_through_its_target(self):
         stub = self.host.start_vm("web-dm")

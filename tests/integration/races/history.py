@@ -1,23 +1,18 @@
 """The base of the tests in this directory: queries one history with vxs and with stock Git."""
 
 import contextlib
-import json
 import os
 import pathlib
 import pty
 import re
-import subprocess
 import tempfile
 import termios
 import unittest
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
-BUILD = pathlib.Path(os.environ["VXS_BUILD_DIR"]).resolve()
+from programs import ENVIRONMENT, VXS, Background, json_lines, run, run_vxs
+
 COLUMNS = 80
-ENVIRONMENT = {name: value for name, value in os.environ.items()
-               if not re.match(r"XENSTORED_|VXS_|GIT_|LC_|COLUMNS$", name)} | {
-    "TZ": "UTC0", "LANG": "C.UTF-8", "TERM": "xterm", "NO_COLOR": "1", "PAGER": "cat",
-    "GIT_CONFIG_GLOBAL": "/dev/null", "GIT_CONFIG_NOSYSTEM": "1", "GIT_DEFAULT_REF_FORMAT": "files"}
+TERMINAL = {"LANG": "C.UTF-8", "TERM": "xterm", "NO_COLOR": "1", "PAGER": "cat"}
 
 
 def seqs(objects):
@@ -29,32 +24,30 @@ class HistoryTest(unittest.TestCase):
 
     def setUp(self):
         self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="vxs-races-", dir="/tmp")))
-        self.repository = None
+        self.repository, self.environment = None, ENVIRONMENT | TERMINAL
 
-    def git(self, *arguments, **options):
-        command = ["git", "--git-dir", self.repository, *arguments]
-        return subprocess.check_output(command, env=ENVIRONMENT, **options).decode()
+    def git(self, *arguments):
+        return run("git", "--git-dir", self.repository, *arguments, errors="strict").stdout
 
-    def command(self, *arguments):
-        return [BUILD / "tools/vxs", "--repository", self.repository, *map(str, arguments)]
+    def source(self):
+        """Returns the options that select the history."""
+        return ["--repository", self.repository]
 
     def vxs(self, *arguments):
         """Returns the JSON objects that a command prints. Status 1 stands for an empty result."""
-        result = subprocess.run(self.command("--json", *arguments), env=ENVIRONMENT, capture_output=True,
-                                text=True, timeout=60, check=False)
-        self.assertIn(result.returncode, (0, 1), (arguments, result.stderr))
-        return [json.loads(line) for line in result.stdout.splitlines()]
+        return json_lines(run_vxs(*self.source(), "--json", *arguments, statuses=(0, 1), env=self.environment))
 
     def screen(self, *arguments):
         """Returns the text that a command prints on a terminal."""
         terminal, device = pty.openpty()
         termios.tcsetwinsize(device, (50, COLUMNS))
         output = b""
-        with subprocess.Popen(self.command(*arguments), env=ENVIRONMENT, stdout=device, stderr=device) as process:
+        with Background(VXS, *self.source(), *arguments, env=self.environment, stdout=device, stderr=device) as process:
             os.close(device)
             with contextlib.suppress(OSError):  # EIO after the last byte
                 while data := os.read(terminal, 65536):
                     output += data
+            process.wait()
         os.close(terminal)
         self.assertIn(process.returncode, (0, 1), (arguments, output))
         return "".join(line.rstrip() + "\n" for line in output.decode().splitlines())

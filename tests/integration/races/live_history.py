@@ -1,10 +1,10 @@
 """The base of the tests that need a private daemon and one client."""
 
 import subprocess
-import time
 
 from clients import Client
-from history import BUILD, ENVIRONMENT, HistoryTest
+from history import HistoryTest
+from programs import BUILD, Daemon
 
 DAEMON = BUILD / "daemon/vxenstored"
 
@@ -12,18 +12,9 @@ DAEMON = BUILD / "daemon/vxenstored"
 class LiveHistoryTest(HistoryTest):
     def setUp(self):
         super().setUp()
-        self.directory.chmod(0o755)  # A daemon that root starts changes its user.
         self.repository = self.directory / "state/history.git"
-        pid_file = self.directory / "pid"
-        self.supervisor = self.enterContext(subprocess.Popen(
-            [DAEMON, "--no-fork", "--xen", "off", "--pid-file", pid_file],
-            env=ENVIRONMENT | {"XENSTORED_RUNDIR": self.directory}))
-        self.addCleanup(self.supervisor.terminate)
-        while not pid_file.exists() or not pid_file.read_text():
-            self.assertIsNone(self.supervisor.poll())
-            # Delay: the polling interval.
-            time.sleep(0.02)
-        self.client = Client(self.directory / "socket", "xl")
+        self.supervisor = self.enterContext(Daemon(self.directory, env=self.environment))
+        self.client = Client(self.supervisor.socket, "xl")
         self.addCleanup(self.client.close)
 
     def daemon_pid(self):

@@ -7,9 +7,9 @@ import subprocess
 import sys
 import unittest
 
-from history import ENVIRONMENT, seqs
+from history import seqs
 from live_history import LiveHistoryTest
-from simulated_host import wait_until
+from programs import VXS, Background, run_vxs, wait_until
 
 # Sends each line as a request. With "tool", a new child process sends it, as in a shell script.
 # With "transaction", the child also uses a transaction, as xenstore-write does for several keys.
@@ -58,15 +58,14 @@ class PlainTest(LiveHistoryTest):
         return send
 
     def is_history_current(self):
-        result = subprocess.run(self.command("log", "-n", 1), env=ENVIRONMENT, capture_output=True, check=False)
-        return result.returncode == 0 and b"may be missing" not in result.stderr
+        result = run_vxs(*self.source(), "log", "-n", 1, check=False)
+        return result.returncode == 0 and "may be missing" not in result.stderr
 
     def stop(self):
         self.client.call("mkdir", "/end")  # Commits the pending watches.
         # A stopping daemon gives its history only five seconds to catch up.
         wait_until(self.is_history_current, "the history is current")
-        self.supervisor.terminate()
-        self.supervisor.wait()
+        self.supervisor.stop()
 
     def log(self, *arguments):
         return [entry for entry in self.vxs("log", "--graph", *arguments) if "seq" in entry]
@@ -200,18 +199,15 @@ class PlainTest(LiveHistoryTest):
     def test_a_copy_reports_the_watches_that_it_ignores(self):
         self.client.call("mkdir", "/a")
         self.client.call("watch", "/a", "t")
-        self.supervisor.terminate()
-        self.supervisor.wait()
+        self.supervisor.stop()
         self.assertIn("--trust-index", self.screen("log", "/a"))
         self.assertIn("watch /a", self.screen("log", "/a", "--trust-index"))
 
     def test_follow_prints_each_watch_once(self):
         self.client.call("write", "/a", "0")
-        command = self.command("--state-dir", self.directory / "state", "--json", "log", "--graph", "-f", "/a")
-        del command[1:3]
-        follower = self.enterContext(subprocess.Popen(
-            command, env=ENVIRONMENT | {"XENSTORED_RUNDIR": self.directory}, stdout=subprocess.PIPE))
-        self.addCleanup(follower.kill)
+        follower = self.enterContext(Background(
+            VXS, "--state-dir", self.directory / "state", "--json", "log", "--graph", "-f", "/a",
+            env=self.supervisor.environment, stdout=subprocess.PIPE))
         self.assertEqual(json.loads(follower.stdout.readline())["op"], "create")
         for op in ("watch", "write", "unwatch", "write"):
             self.client.call(op, "/a", "t")

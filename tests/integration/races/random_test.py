@@ -6,13 +6,13 @@ import os
 import random
 import re
 import shutil
-import subprocess
 import time
 import unittest
 
 from clients import PATHS, TOP, Workload
-from history import BUILD, ENVIRONMENT, HistoryTest, seqs
+from history import HistoryTest, seqs
 from model import ABSENT, READS, Node, difference, is_within
+from programs import Daemon
 
 SEED = int(os.environ.get("VXS_SEED", 1))
 ROUNDS = int(os.environ.get("VXS_SIZE", 1))
@@ -36,28 +36,19 @@ class RandomTest(HistoryTest):
     def run_clients(self, seed):
         """Returns the clients' records, or None if the machine stalled."""
         self.directory.chmod(0o755)  # A daemon that root starts changes its user.
-        run = self.directory / "run"
-        shutil.rmtree(run, ignore_errors=True)
-        run.mkdir()
-        self.repository = run / "state/history.git"
-        command = [BUILD / "daemon/vxenstored", "--no-fork", "--xen", "off", "--pid-file", run / "pid"]
-        environment = ENVIRONMENT | {"XENSTORED_RUNDIR": run}
-        with subprocess.Popen(command, env=environment) as daemon:
+        run_dir = self.directory / "run"
+        shutil.rmtree(run_dir, ignore_errors=True)
+        run_dir.mkdir()
+        self.repository = run_dir / "state/history.git"
+        with Daemon(run_dir) as daemon:
+            workload = Workload(daemon.socket, random.Random(seed))
+            deadline = time.monotonic() + MAX_SECONDS
             try:
-                while not (run / "pid").exists() or not (run / "pid").read_text():
-                    self.assertIsNone(daemon.poll())
-                    # Delay: the polling interval.
-                    time.sleep(0.02)
-                workload = Workload(run / "socket", random.Random(seed))
-                deadline = time.monotonic() + MAX_SECONDS
-                try:
-                    workload.run(STEPS)
-                except AssertionError:
-                    if time.monotonic() < deadline:
-                        raise
-                return workload.records if time.monotonic() < deadline else None
-            finally:
-                daemon.terminate()
+                workload.run(STEPS)
+            except AssertionError:
+                if time.monotonic() < deadline:
+                    raise
+            return workload.records if time.monotonic() < deadline else None
 
     def test_history_agrees_with_the_clients(self):
         self.seen = collections.Counter()

@@ -1,16 +1,15 @@
 #!/usr/bin/python3
 """Checks vxs and its documentation against the recordings `races` and `sample`. See README.md."""
 
-import lzma
 import os
 import re
 import shlex
 import subprocess
 import unittest
 
-from history import BUILD, COLUMNS, ENVIRONMENT, ROOT, HistoryTest, seqs
+from history import COLUMNS, HistoryTest, seqs
+from programs import BUILD, RECORDINGS, SOURCE, import_recording, run
 
-RECORDINGS = ROOT / "tests/recordings/vxenstored"
 # A command in a console block, and its output.
 SAMPLE = re.compile(r"^\$ vxs (.*)\n((?:(?!\$ |```).*\n)*)", re.MULTILINE)
 
@@ -23,9 +22,7 @@ class RecordingTest(HistoryTest):
     def load(self, group):
         self.repository = self.directory / f"{group}.git"
         if not self.repository.exists():
-            self.git("init", "--quiet", "--bare", "--object-format=sha1", "--initial-branch=main")
-            stream = lzma.decompress((RECORDINGS / f"{group}.fast-export.xz").read_bytes())
-            self.git("fast-import", "--quiet", input=stream)
+            import_recording(f"vxenstored/{group}.fast-export.xz", self.repository)
 
     def test_the_lost_update_is_the_only_overwrite(self):
         [lost] = self.vxs("log", "--by", "cpu-limit")
@@ -78,13 +75,9 @@ class RecordingTest(HistoryTest):
         self.assertEqual(selected("--since 1h"), selected(""))
 
     def test_the_recordings_raise_no_false_suspicion(self):
-        for path in sorted(RECORDINGS.parent.glob("*/*.xz")):
-            if path.parent == RECORDINGS:
-                self.load(path.name.split(".")[0])
-            else:
-                self.repository = self.directory / f"{path.parent.name}-{path.stem}.git"
-                subprocess.run([BUILD / "tools/vxs", "ingest", "--output", self.repository, "-"], env=ENVIRONMENT,
-                               input=lzma.decompress(path.read_bytes()), capture_output=True, check=True)
+        for path in sorted(RECORDINGS.glob("*/*.xz")):
+            self.repository = self.directory / f"{path.parent.name}-{path.stem}.git"
+            import_recording(path, self.repository)
             suspects = {entry["author"] for entry in self.vxs("log", "--races")
                         for race in entry.get("races", []) if race["kind"] == "suspicion"}
             self.assertEqual(suspects, {"snapshot"} if path.name.startswith("sample.") else set(), path)
@@ -131,7 +124,7 @@ class RecordingTest(HistoryTest):
     def test_every_transaction_of_xl_has_a_name(self):
         self.assertNotRegex(self.git("log", "--all", "--author=^xl <", "--format=%s"), r"\d nodes")
         verbs = set()
-        for path in RECORDINGS.glob("*.marks"):
+        for path in RECORDINGS.glob("vxenstored/*.marks"):
             self.load(path.stem)
             verbs |= {entry["description"].split()[0] for entry in self.vxs("log", "--transactions", "--by", "xl")
                       if len(entry["paths"]) > 1}
@@ -153,7 +146,8 @@ class RecordingTest(HistoryTest):
             self.load("sample")
             return f"$ vxs {sample[1]}\n{self.screen(*shlex.split(sample[1]))}"
 
-        for path in (ROOT / "README.md", ROOT / "docs/how-to/debug-a-race.md", ROOT / "docs/how-to/debug-a-vm.md"):
+        for name in ("README.md", "docs/how-to/debug-a-race.md", "docs/how-to/debug-a-vm.md"):
+            path = SOURCE / name
             actual, count = SAMPLE.subn(rerun, path.read_text("utf-8"))
             self.assertGreater(count, 0)
             if os.environ.get("VXS_UPDATE"):
@@ -163,11 +157,10 @@ class RecordingTest(HistoryTest):
     def test_readme_leads_to_a_diagnosis_a_race_and_a_report(self):
         (self.directory / "build/samples").mkdir(parents=True)
         (self.directory / "build/tools").symlink_to(BUILD / "tools")
-        subprocess.run([ROOT / "tools/dev/import-sample", self.directory / "build/samples/host.git"], check=True)
-        [script] = re.findall(r"```sh\n(export PATH.*?)```", (ROOT / "README.md").read_text("utf-8"), re.DOTALL)
+        subprocess.run([SOURCE / "tools/dev/import-sample", self.directory / "build/samples/host.git"], check=True)
+        [script] = re.findall(r"```sh\n(export PATH.*?)```", (SOURCE / "README.md").read_text("utf-8"), re.DOTALL)
         script = re.sub(r"(?m)^vxs web .*", "", script)  # tutorial_test covers the server
-        result = subprocess.run(["bash", "-c", script], cwd=self.directory, env=ENVIRONMENT, capture_output=True,
-                                encoding="utf-8", check=False)
+        result = run("bash", "-c", script, cwd=self.directory, env=self.environment, check=False, errors="strict")
         self.assertRegex(result.stdout, r"(?s)vm02 \(dom2\) failed to start.*xl lost to balloond.*overwrote #364"
                                         r".*vm-1 \(dom2\) failed to start.*xenbr7", result.stderr)
 

@@ -5,8 +5,8 @@ import signal
 import subprocess
 import unittest
 
-from history import BUILD, ENVIRONMENT
 from live_history import LiveHistoryTest
+from programs import ENVIRONMENT
 
 TOOL = """#!/usr/bin/python3 -B
 import os, sys
@@ -16,8 +16,12 @@ WireClient(os.environ["SOCKET"]).call(Type.WRITE, *sys.argv[1:3], check=False)
 
 
 class RefusalsTest(LiveHistoryTest):
-    def command(self, *arguments):
-        return ["env", f"XENSTORED_RUNDIR={self.directory}", BUILD / "tools/vxs", *map(str, arguments)]
+    def setUp(self):
+        super().setUp()
+        self.environment = self.supervisor.environment
+
+    def source(self):
+        return []
 
     def refusals(self, *arguments):
         return [entry for entry in self.vxs("log", "--op", "refused", *arguments) if entry.get("refusal")]
@@ -66,8 +70,7 @@ class RefusalsTest(LiveHistoryTest):
         self.fail_often()
         self.live_update()
         self.fail_often()
-        self.supervisor.terminate()
-        self.supervisor.wait()
+        self.supervisor.stop()
         self.assertEqual(self.total(), 200)
 
     def test_top_agrees_with_the_log(self):

@@ -22,8 +22,7 @@ class SameNameTest(LiveHistoryTest):
         self.assertEqual([commit() for commit in others], ["EAGAIN", "OK", "OK"])
         self.assertEqual(self.prepare(3, "web")(), "OK")
 
-        self.supervisor.terminate()
-        self.supervisor.wait()
+        self.supervisor.stop()
         [failed] = [entry for entry in self.vxs("log", "--graph") if entry["conflicts_with"]]
         self.assertEqual(failed["conflicts_with"]["request"], "DUPLICATE_NAME")
         self.assertRegex(" ".join(self.screen("show", failed["seq"]).split()),

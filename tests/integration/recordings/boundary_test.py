@@ -1,16 +1,14 @@
 #!/usr/bin/python3
 """Moves the boundary of expired history through real recordings. See README.md."""
 
-import json
-import lzma
 import os
 import pathlib
-import subprocess
 import tempfile
 import unittest
 
 from long_run import quick_or_full
-from why_test import RECORDINGS, VXS, read_marks, revision
+from programs import RECORDINGS, import_recording, json_lines, run, run_vxs
+from why_test import read_marks, revision
 
 STRIDE = int(os.environ.get("VXS_STRIDE", quick_or_full(50, 10)))
 # The evidence for these marks leaves no trace in the tree: earlier crashes, a request that was
@@ -35,31 +33,24 @@ class BoundaryTest(unittest.TestCase):
         self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="vxs-boundary-")))
         self.repository = None
 
-    def git(self, *arguments, **options):
-        environment = os.environ | {"GIT_DEFAULT_REF_FORMAT": "files", "GIT_DEFAULT_HASH": "sha1"}
-        command = ["git", "-C", self.repository, *arguments]
-        return subprocess.check_output(command, env=environment, **options).decode()
+    def git(self, *arguments):
+        return run("git", "-C", self.repository, *arguments).stdout
 
     def load(self, group):
         """Imports a recording. Returns the ID and sequence number of its commits, oldest first."""
         self.repository = self.directory / group
-        self.repository.mkdir()
-        self.git("init", "--quiet", "--bare", "--initial-branch=main")
-        stream = lzma.decompress((RECORDINGS / f"vxenstored/{group}.fast-export.xz").read_bytes())
-        self.git("fast-import", "--quiet", input=stream)
+        import_recording(f"vxenstored/{group}.fast-export.xz", self.repository)
         words = self.git("log", "--first-parent", "--reverse",
                          "--format=%H %(trailers:key=Seq,key=After-Seq,valueonly)").split()
         return list(zip(words[::2], map(int, words[1::2])))
 
     def vxs(self, *arguments):
         """Returns the objects that vxs prints. There must be some, unless they have expired."""
-        command = [VXS, "--json", "--repository", self.repository, *map(str, arguments)]
-        result = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-        self.assertIn(result.returncode, (0, 1, 4, 5), result.stderr)
+        result = run_vxs("--json", "--repository", self.repository, *arguments, statuses=(0, 1, 4, 5))
         if result.returncode != 0 and not result.stdout:
             reason = "no branch 'failed'" if "--failed" in arguments else "missing"
             self.assertIn(reason, result.stderr, arguments)
-        return [json.loads(line) for line in result.stdout.splitlines()]
+        return json_lines(result)
 
     def test_commands_on_shallow_clones(self):
         commits = self.load("basic")

@@ -5,6 +5,7 @@ import os
 import unittest
 
 import why_test
+from programs import RECORDINGS
 
 STRIDE = int(os.environ.get("VXS_STRIDE", 151))
 NEGATIVE = r'[ +]-[\d.]+ (ms|s|min|h|d)\b|": ?-\d'
@@ -16,7 +17,7 @@ class DurationTest(unittest.TestCase):
     setUp, vxs, load = why_test.RecordingsTest.setUp, why_test.RecordingsTest.vxs, why_test.RecordingsTest.load
 
     def test_no_duration_is_negative(self):
-        for path in sorted(why_test.RECORDINGS.glob("*/*.xz")):
+        for path in sorted(RECORDINGS.glob("*/*.xz")):
             self.load(path)
             pattern = NEGATIVE if path.parent.name.startswith("xenstored") else NEGATIVE + CLAMPED
             head = json.loads(self.vxs("--json", "show", "HEAD").stdout.splitlines()[0])["seq"]

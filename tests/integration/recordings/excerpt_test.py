@@ -3,17 +3,16 @@
 
 import datetime
 import functools
-import json
 import lzma
 import os
 import re
-import subprocess
 import tempfile
 import unittest
 import zlib
 
 from long_run import quick_or_full
-from why_test import RECORDINGS, SECOND, VXS, revision
+from programs import RECORDINGS, json_lines, run_vxs
+from why_test import SECOND, revision
 
 STRIDE = int(os.environ.get("VXS_STRIDE", quick_or_full(144, 36)))
 # Arguments of `grep -E`. {0} is the VM's domid and {1} its name.
@@ -66,11 +65,9 @@ def cuts(is_dump, domid, vm):
 def diagnose(text, *options):
     """Returns the exit status of `vxs why` and {domid: VM}, with the findings of each problem."""
     with tempfile.TemporaryDirectory(prefix="vxs-excerpt-") as directory:
-        def vxs(*arguments, statuses, data=None):
-            result = subprocess.run([VXS, "--utc", "--json", *arguments], input=data, cwd=directory,
-                                    capture_output=True, text=True, timeout=60, check=False)
-            assert result.returncode in statuses, result.stderr
-            return result.returncode, [json.loads(line) for line in result.stdout.splitlines()]
+        def vxs(*arguments, statuses, data=""):
+            result = run_vxs("--utc", "--json", *arguments, statuses=statuses, input=data, cwd=directory)
+            return result.returncode, json_lines(result)
 
         if vxs("ingest", "--output", "history.git", "-", statuses=(0, 1, 2), data=text)[0] != 0:
             return None, {}

@@ -7,8 +7,8 @@ import unittest
 
 import why_test
 from long_run import quick_or_full
-from simulated_host import ENVIRONMENT, run
-from why_test import RECORDINGS, VXS, read_marks, revision
+from programs import ENVIRONMENT, RECORDINGS, VXS, run
+from why_test import read_marks, revision
 
 STRIDE = quick_or_full(8, 1)
 COMMAND = re.compile(r"(?<!\w)'(vxs (?:\\.|\$'[^']*'|[^'\\])*)'"

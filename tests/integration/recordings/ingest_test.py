@@ -1,20 +1,17 @@
 #!/usr/bin/python3
 """Compares the ingested logs with a plain search of their text. Requires VXS_BUILD_DIR."""
 
-import json
 import lzma
 import re
 import subprocess
 import tempfile
 import unittest
 
-from why_test import RECORDINGS, VXS
+from programs import RECORDINGS, json_lines, run_vxs
 
 
-def vxs(*arguments, text=None):
-    result = subprocess.run([VXS, "--json", *arguments], input=text, capture_output=True, text=True)
-    assert result.returncode in (0, 1), result.stderr
-    return [json.loads(line) for line in result.stdout.splitlines()]
+def vxs(*arguments, text=""):
+    return json_lines(run_vxs("--json", *arguments, input=text, statuses=(0, 1)))
 
 
 def count_idle_unwatches(text):

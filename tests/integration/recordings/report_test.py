@@ -1,11 +1,11 @@
 """Checks that the report of a recording gives the same answers as the recording."""
 
-import json
 import unittest
 
 import why_test
 from long_run import quick_or_full
-from why_test import RECORDINGS, revision
+from programs import RECORDINGS, json_lines
+from why_test import revision
 
 STRIDE = quick_or_full(12, 1)
 FINDING = ("kind", "device", "verdict", "start_time")
@@ -21,7 +21,7 @@ class ReportTest(unittest.TestCase):
         result = self.vxs("--json", *arguments)
         self.repository = original
         self.assertNotIn(result.returncode, (2, 3), result.stderr)
-        return result.returncode, [json.loads(line) for line in result.stdout.splitlines()]
+        return result.returncode, json_lines(result)
 
     def report(self, *arguments):
         file = self.directory / "report.tar.gz"

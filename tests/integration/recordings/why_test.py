@@ -3,20 +3,16 @@
 
 import csv
 import json
-import lzma
-import os
 import pathlib
 import re
-import subprocess
 import tempfile
 import unittest
 
 import jsonschema
 
+from programs import RECORDINGS, SOURCE, import_recording, run_vxs
+
 HERE = pathlib.Path(__file__).resolve().parent
-ROOT = HERE.parents[2]
-RECORDINGS = ROOT / "tests/recordings"
-VXS = pathlib.Path(os.environ["VXS_BUILD_DIR"]).resolve() / "tools/vxs"
 EXIT_STATUS = {"healthy": 0, "failed": 1, "in_progress": 4, "unknown": 5}
 SECOND = 1_000_000
 
@@ -35,7 +31,7 @@ def read_marks(path):
 TRUTH = read_table(RECORDINGS / "expected.tsv")
 REASONS = read_table(RECORDINGS / "reasons.tsv")
 CAUSES = read_table(HERE / "causes.tsv")
-DEFINITIONS = json.loads((ROOT / "docs/schema/vxs.schema.json").read_text())["$defs"]
+DEFINITIONS = json.loads((SOURCE / "docs/schema/vxs.schema.json").read_text())["$defs"]
 VALIDATOR = jsonschema.Draft202012Validator({"$defs": DEFINITIONS, "$ref": "#/$defs/diagnosis"})
 
 
@@ -74,21 +70,13 @@ class RecordingsTest(unittest.TestCase):
         self.repository = None
 
     def vxs(self, *arguments):
-        command = [VXS, "--utc", "--repository", self.repository, *arguments]
-        return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+        return run_vxs("--utc", "--repository", self.repository, *arguments, check=False)
 
     def load(self, path):
         """Makes a recording the current repository."""
         directory = pathlib.Path(tempfile.mkdtemp(dir=self.directory))
         self.repository = directory / "history.git"
-        data = lzma.decompress(path.read_bytes())
-        if path.name.endswith(".fast-export.xz"):
-            subprocess.run(["git", "init", "--quiet", "--bare", "--object-format=sha1", "--initial-branch=main",
-                            self.repository], env={**os.environ, "GIT_DEFAULT_REF_FORMAT": "files"}, check=True)
-            subprocess.run(["git", "--git-dir", self.repository, "fast-import", "--quiet"], input=data, check=True)
-        else:
-            command = [VXS, "--utc", "ingest", "--output", self.repository, "-"]
-            subprocess.run(command, input=data, check=True, stdout=subprocess.DEVNULL)
+        import_recording(path, self.repository)
 
     def why(self, vm, *options):
         """Returns the diagnosis, and checks that its text and exit status agree with it."""

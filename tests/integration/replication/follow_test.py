@@ -15,7 +15,8 @@ from pathlib import Path
 
 from aged_store import copy_aged_store
 from long_run import quick_or_full
-from simulated_host import BUILD, DAY, ENVIRONMENT, HOUR, MIB, SECOND, SimulatedHost, run
+from programs import BUILD, ENVIRONMENT, run
+from simulated_host import DAY, HOUR, MIB, SECOND, SimulatedHost
 from wire_client import TIMEOUT, Type
 
 WORKER = BUILD / "replication/vxenstored-copy"

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from aged_store import copy_aged_store
 from long_run import quick_or_full
-from simulated_host import BUILD, ENVIRONMENT, run, wait_until
+from programs import BUILD, ENVIRONMENT, run, run_vxs, wait_until
 from simulated_pool import SimulatedPool, skip_without_etcd
 from wire_client import Type, WireClient
 
@@ -35,8 +35,8 @@ def git(repository, *arguments):
 
 
 def vxs(host, *arguments, check=True):
-    return run(BUILD / "tools/vxs", "--config", host.dir / "config", *arguments,
-               check=check, env=ENVIRONMENT | {"XENSTORED_PATH": host.ha_run / "socket"})
+    return run_vxs("--config", host.dir / "config", *arguments,
+                   check=check, env=ENVIRONMENT | {"XENSTORED_PATH": host.ha_run / "socket"})
 
 
 def earlier_copies(host):
@@ -294,7 +294,7 @@ class Absence(HaTest):
         self.start(self.a)
         self.converge()
         self.assertIn("not the leader", self.gaps(self.a))
-        self.assertIn("swordfish", run(BUILD / "tools/vxs", "-R", *earlier_copies(self.a), "log", "/only-on-a").stdout)
+        self.assertIn("swordfish", run_vxs("-R", *earlier_copies(self.a), "log", "/only-on-a").stdout)
         vxs(self.b, "redact", "--yes", "/only-on-a")
         wait_until(lambda: not holds(self.a, "swordfish"), "the earlier copy is redacted")
 
@@ -371,7 +371,7 @@ class Restore(HaTest):
     def test_history_and_rules_survive_a_return_to_a_backup(self):
         self.start_aged(self.b, self.c)
         self.write(self.a, "/leak", "swordfish")
-        data, backup = self.pool.dir / "data", self.pool.dir / "backup"
+        data, backup = self.pool.dir / "etcd", self.pool.dir / "backup"
         self.pool.stop_etcd()
         shutil.copytree(data, backup)
         self.pool.start_etcd()

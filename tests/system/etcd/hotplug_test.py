@@ -8,14 +8,14 @@ import json
 import os
 import pathlib
 import shutil
-import socket
 import subprocess
 import tempfile
 import unittest
 
-SOURCE = pathlib.Path(__file__).resolve().parents[3]
+from programs import BUILD, SOURCE, Etcd, free_port
+
 XEN_SCRIPTS = pathlib.Path("/etc/xen/scripts")
-REPLICATE = pathlib.Path(os.environ["VXS_BUILD_DIR"]) / "replication/vxenstored-replicate"
+REPLICATE = BUILD / "replication/vxenstored-replicate"
 UUID = "8d3f2a10-0000-4000-8000-000000000001"
 # Replaces Xen's hotplugpath.sh. Each Xenstore node is a file.
 SIMULATION = """
@@ -38,12 +38,6 @@ done"""
 def write_script(path, text):
     path.write_text(f"#!/bin/sh\n{text}\n")
     path.chmod(0o755)
-
-
-def free_url():
-    with socket.socket() as listener:
-        listener.bind(("127.0.0.1", 0))
-        return f"http://127.0.0.1:{listener.getsockname()[1]}"
 
 
 class Host:
@@ -121,25 +115,15 @@ class Hotplug(unittest.TestCase):
     def setUpClass(cls):
         assert (XEN_SCRIPTS / "block-common.sh").exists(), "install the package xen-utils-common"
         data = cls.enterClassContext(tempfile.TemporaryDirectory())
-        cls.url = free_url()
-        etcd = cls.enterClassContext(subprocess.Popen(
-            ["etcd", "--data-dir", data, "--listen-peer-urls", "http://127.0.0.1:0",
-             "--listen-client-urls", cls.url, "--advertise-client-urls", cls.url],
-            stderr=subprocess.DEVNULL))
-        cls.addClassCleanup(etcd.kill)
+        cls.etcd = cls.enterClassContext(Etcd(pathlib.Path(data)))
         for name in "ab":
-            cls.etcdctl("put", f"/vxs/pool/member/{name}", "address=127.0.0.1")
-
-    @classmethod
-    def etcdctl(cls, *args):
-        return subprocess.check_output(["etcdctl", "--endpoints", cls.url, "--dial-timeout=60s",
-                                        "--command-timeout=60s", *args])
+            cls.etcd.etcdctl("put", f"/vxs/pool/member/{name}", "address=127.0.0.1")
 
     def setUp(self):
         self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         for prefix in ("/vxs/host/", "/vxs/lock/"):
-            self.etcdctl("del", "--prefix", prefix)
-        self.a, self.b = (Host(self.dir, name, self.url) for name in "ab")
+            self.etcd.etcdctl("del", "--prefix", prefix)
+        self.a, self.b = (Host(self.dir, name, self.etcd.url) for name in "ab")
         for host in (self.a, self.b):
             host.replicate("lock", "sync")
 
@@ -253,9 +237,9 @@ class Hotplug(unittest.TestCase):
 
     def test_host_is_ready_only_once_its_previous_boot_has_ended(self):
         key = "/vxs/host/a/boot/previous"
-        self.etcdctl("put", key, "sequence=1 interval-ms=20 time=0 error=")
+        self.etcd.etcdctl("put", key, "sequence=1 interval-ms=20 time=0 error=")
         self.a.replicate("lock", "ready")
-        self.assertEqual(self.etcdctl("get", key), b"")
+        self.assertEqual(self.etcd.etcdctl("get", key).stdout, "")
 
     def boot(self, variable, contents):
         """Starts the wait on host a, with one file in the xendomains directory `variable`."""
@@ -269,7 +253,7 @@ class Hotplug(unittest.TestCase):
         return wait
 
     def test_autostart_waits_only_for_vms_that_need_a_lock(self):
-        self.a.configure(free_url())
+        self.a.configure(f"http://127.0.0.1:{free_port()}")
         header = b"Xen saved domain, xl format\n \0 \r" + bytes(20)
         self.assertEqual(self.boot("XENDOMAINS_AUTO", b"# script=block-pool\n").wait(60), 0)
         self.assertEqual(self.boot("XENDOMAINS_SAVE", header + b"{}\0block-pool").wait(60), 0)
@@ -279,7 +263,7 @@ class Hotplug(unittest.TestCase):
             waits.append(self.boot(*file))
             self.assertRegex(waits[-1].stdout.readline(), "autostart is waiting.*web1.*etcd")
         self.assertEqual([wait.poll() for wait in waits], [None, None])
-        self.a.configure(self.url)
+        self.a.configure(self.etcd.url)
         self.assertEqual([wait.wait(60) for wait in waits], [0, 0])
         self.start(self.a, "xl create", 1)
 

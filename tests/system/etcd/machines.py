@@ -17,9 +17,8 @@ import time
 import uuid
 
 from aged_store import copy_aged_store
+from programs import BUILD, SOURCE
 
-SOURCE = pathlib.Path(__file__).resolve().parents[3]
-BUILD = pathlib.Path(os.environ["VXS_BUILD_DIR"])
 TIMEOUT = 120
 SCRIPT_TIMEOUT = 600  # A script may run several commands, each of whose steps has its own timeout.
 

@@ -9,7 +9,8 @@ import signal
 import socket
 import unittest
 
-from simulated_host import HOUR, MIB, has_exited, run, wait_until
+from programs import run, wait_until
+from simulated_host import HOUR, MIB, has_exited
 from simulated_pool import SimulatedPool, skip_without_etcd
 from wire_client import TIMEOUT
 

@@ -13,7 +13,8 @@ import shutil
 import unittest
 import uuid
 
-from machines import SOURCE, Machine, create_network, isolate
+from machines import Machine, create_network, isolate
+from programs import SOURCE
 
 ADDRESSES = {f"host-{letter}": f"10.0.0.{number}" for number, letter in enumerate("abcde", 1)} | {
     "witness": "10.0.0.9"}

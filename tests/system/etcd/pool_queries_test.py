@@ -10,14 +10,15 @@ import unittest
 import uuid
 
 from migrations import Vm
-from simulated_host import BUILD, HOUR, run, wait_until
+from programs import VXS, Background, run_vxs, wait_until
+from simulated_host import HOUR
 from simulated_pool import SimulatedPool, skip_without_etcd
 from wire_client import TIMEOUT
 
 
 def vxs(host, *arguments):
     """Accepts any exit status. `text` has both streams, unwrapped."""
-    result = run(BUILD / "tools/vxs", "--config", host.dir / "config", *arguments, check=False, env=host.environment)
+    result = run_vxs("--config", host.dir / "config", *arguments, check=False, env=host.environment)
     result.text = " ".join((result.stdout + result.stderr).split())
     return result
 
@@ -225,15 +226,12 @@ class Hosts(PoolTest):
             self.expect(a, f"--host b {command}", 0, "the copy of b is .* old")
 
         # b is not a holder, so only the command itself keeps its copy up to date.
-        with subprocess.Popen([BUILD / "tools/vxs", "--config", b.dir / "config", "--host", "a", "log", "-f", "/new"],
-                              env=b.environment, stdout=subprocess.PIPE, bufsize=0) as follower:
-            try:
-                for value in ("first", "second"):
-                    a.write("/new", value)
-                    wait_until(lambda: select.select([follower.stdout], [], [], TIMEOUT)[0]
-                               and value.encode() in follower.stdout.read(4096), "the change is printed")
-            finally:
-                follower.kill()
+        with Background(VXS, "--config", b.dir / "config", "--host", "a", "log", "-f", "/new",
+                        env=b.environment, stdout=subprocess.PIPE, bufsize=0) as follower:
+            for value in ("first", "second"):
+                a.write("/new", value)
+                wait_until(lambda: select.select([follower.stdout], [], [], TIMEOUT)[0]
+                           and value.encode() in follower.stdout.read(4096), "the change is printed")
 
         b.cut_power()
         shutil.rmtree(b.state)

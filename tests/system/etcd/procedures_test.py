@@ -7,10 +7,11 @@ import random
 import sys
 from pathlib import Path
 
-from machines import BUILD, isolate
+from machines import isolate
 from procedures.administrator import Administrator, BadAdvice
 from procedures.model import ETCD_HOSTS, SafetyViolation
 from procedures.xen_host import VMS, create_pool, report
+from programs import BUILD
 
 # The orders that have damaged a disk.
 REGRESSIONS = {

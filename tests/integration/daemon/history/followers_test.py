@@ -9,21 +9,19 @@ import random
 import signal
 import subprocess
 import tempfile
-import time
 import unittest
 import uuid
 from pathlib import Path
 
 from aged_store import copy_aged_store
 from long_run import quick_or_full
-from wire_client import Type, WireClient
+from programs import BUILD, SOURCE, VXS, Daemon, run, wait_until
+from wire_client import TIMEOUT, Type, WireClient
 
-BUILD = Path(os.environ["VXS_BUILD_DIR"])
-SCRIPT = Path(__file__).resolve().parents[4] / "systemd/vxenstored-archive"
+SCRIPT = SOURCE / "systemd/vxenstored-archive"
 MAX_SIZE = 64 << 20  # the lowest possible limit
 EXPIRIES = quick_or_full(3, 50)
 PIN_CYCLE = quick_or_full(28, 40)  # steps
-TIMEOUT = 60
 GIT_CONFIG = """
 [init]
 defaultBranch = main
@@ -45,16 +43,14 @@ auto = false
 """
 
 
-def run(*command, status=0, **environment):
-    result = subprocess.run(command, env={**os.environ, **environment}, stdin=subprocess.DEVNULL,
-                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace",
-                            timeout=TIMEOUT, check=False)
-    assert status in (None, result.returncode), f"{command}: {result.returncode}: {result.stdout}"
-    return result.stdout.strip()
+def output(*command, status=0, **environment):
+    """Returns both streams. Uses os.environ, which selects GIT_CONFIG."""
+    return run(*command, check=status is not None, statuses=(status or 0,), env=os.environ | environment,
+               stderr=subprocess.STDOUT).stdout.strip()
 
 
 def git(repository, *arguments, **options):
-    return run("git", "--git-dir" if repository.suffix else "-C", repository, *arguments, **options)
+    return output("git", "--git-dir" if repository.suffix else "-C", repository, *arguments, **options)
 
 
 def heads(repository, pattern="{}"):
@@ -63,14 +59,6 @@ def heads(repository, pattern="{}"):
 
 def branches(repository):
     return git(repository, "for-each-ref", "--format=%(refname:short)", "refs/heads").split()
-
-
-def wait_until(condition):
-    deadline = time.monotonic() + TIMEOUT
-    while not condition():
-        assert time.monotonic() < deadline, "timed out"
-        # Delay: the polling interval.
-        time.sleep(0.05)
 
 
 class Host:
@@ -85,12 +73,9 @@ class Host:
     def start(self, new_boot=True):
         if new_boot:
             (self.dir / "boot").write_text(f"{uuid.uuid4()}\n")
-        self.process = subprocess.Popen(
-            [BUILD / "daemon/vxenstored", "--no-fork", "--xen", "off", *self.options],
-            env={**os.environ, "XENSTORED_RUNDIR": self.dir, "FAKE_BOOT_ID_FILE": self.dir / "boot",
-                 "LD_PRELOAD": BUILD / "tests/bin/libother_boot.so"}, start_new_session=True)
-        self.client = WireClient()
-        wait_until(lambda: self.client.connect_ex(str(self.dir / "socket")) == 0)
+        self.process = Daemon(self.dir, *self.options, start_new_session=True, env=os.environ | {
+            "FAKE_BOOT_ID_FILE": self.dir / "boot", "LD_PRELOAD": BUILD / "tests/bin/libother_boot.so"})
+        self.client = WireClient(self.process.socket)
 
     def stop(self, kill=False):
         if not self.process:
@@ -102,7 +87,7 @@ class Host:
         self.process.wait(TIMEOUT)
         self.client.close()
         self.process = None
-        run("flock", self.history.parent, "true")
+        output("flock", self.history.parent, "true")
 
     def write(self, path, value, transaction=0):
         assert self.client.call(Type.WRITE, path, value, transaction=transaction) == "OK"
@@ -128,11 +113,10 @@ class Host:
         self.work()
         value = str(uuid.uuid4())
         self.write("/mark", value)
-        wait_until(lambda: self.vxs("read", "/mark", status=None) == value)
+        wait_until(lambda: self.vxs("read", "/mark", status=None) == value, "the mark is recorded")
 
     def vxs(self, *arguments, **options):
-        return run(BUILD / "tools/vxs", *self.options, *arguments, XENSTORED_RUNDIR=self.dir,
-                   **options)
+        return output(VXS, *self.options, *arguments, XENSTORED_RUNDIR=self.dir, **options)
 
     def redact(self, path):
         self.vxs("redact", "--yes", path)
@@ -175,7 +159,7 @@ class Followers(unittest.TestCase):
         return host
 
     def push(self, **options):
-        return run(SCRIPT, ARCHIVE=self.archive, HISTORY=self.host.history, **options)
+        return output(SCRIPT, ARCHIVE=self.archive, HISTORY=self.host.history, **options)
 
     def fsck(self, *repositories):
         for repository in repositories:
@@ -201,7 +185,7 @@ class Followers(unittest.TestCase):
 
     def test_archive_and_clone_follow_through_expiries(self):
         host, boundaries, steps = self.host, {""}, 0
-        run("git", "clone", f"file://{host.history}", self.clone)
+        output("git", "clone", f"file://{host.history}", self.clone)
         while len(boundaries) <= EXPIRIES or steps < PIN_CYCLE:
             steps += 1
             self.assertLess(steps, 150, "the history does not expire")
@@ -233,7 +217,7 @@ class Followers(unittest.TestCase):
         copy_aged_store(self.host.history.parent)
         self.host.start()
         self.host.publish()
-        run("git", "clone", f"file://{self.host.history}", self.clone)
+        output("git", "clone", f"file://{self.host.history}", self.clone)
         for _ in range(2):
             self.update_followers()
             self.assertEqual(heads(self.archive), heads(self.host.history))
@@ -251,13 +235,13 @@ class Followers(unittest.TestCase):
             self.assertEqual(self.push(), "")
             self.assertEqual(heads(self.archive), heads(self.host.history))
         self.fsck(self.archive)
-        run("git", "clone", "--bare", self.archive, self.clone, GIT_DEFAULT_REF_FORMAT="files")
-        self.assertEqual(run(BUILD / "tools/vxs", "--repository", self.clone, "read", "/mark"),
+        output("git", "clone", "--bare", self.archive, self.clone, GIT_DEFAULT_REF_FORMAT="files")
+        self.assertEqual(output(VXS, "--repository", self.clone, "read", "/mark"),
                          self.host.vxs("read", "/mark"))
 
     def test_archive_starts_one_branch_after_each_gap(self):
         self.push()
-        run("git", "clone", f"file://{self.archive}", self.clone)
+        output("git", "clone", f"file://{self.archive}", self.clone)
         archived = git(self.archive, "rev-list", "main", "failed")
         for number in (2, 3):
             self.host.drop_current_epoch()
@@ -278,7 +262,7 @@ class Followers(unittest.TestCase):
         for pack in self.host.history.glob("objects/pack/*.pack"):
             pack.unlink()
         self.host.start(new_boot=False)
-        wait_until(self.host.boundary)
+        wait_until(self.host.boundary, "the history has a boundary")
         self.host.publish()
         self.assertIn("pushing to new branch main-2", self.push())
         self.assertEqual(heads(self.archive, "{}-2"), heads(self.host.history))
@@ -286,9 +270,9 @@ class Followers(unittest.TestCase):
         self.fsck(self.archive)
 
     def test_clone_resumes_as_documented(self):
-        upload_pack = f"{BUILD}/tools/vxs git upload-pack"
-        run("git", "clone", "-u", upload_pack, "-c", f"remote.origin.uploadpack={upload_pack}",
-            f"file://{self.host.history}", self.clone)
+        upload_pack = f"{VXS} git upload-pack"
+        output("git", "clone", "-u", upload_pack, "-c", f"remote.origin.uploadpack={upload_pack}",
+               f"file://{self.host.history}", self.clone)
         self.host.drop_current_epoch()
         self.assertIn("shallow roots are not allowed to be updated",
                       git(self.clone, "pull", "--ff-only", status=1))

@@ -4,34 +4,26 @@ import json
 import os
 import pathlib
 import struct
-import subprocess
 import tempfile
 import time
 import unittest
 
+from programs import BUILD, ENVIRONMENT, Daemon, run_vxs
 from wire_client import Type, WireClient
 
-BUILD = pathlib.Path(os.environ["VXS_BUILD_DIR"]).resolve()
 HOUR = 3600
 
 
 class ClockErrorTest(unittest.TestCase):
     def setUp(self):
         self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.env = os.environ | {"XENSTORED_RUNDIR": str(self.directory), "XENSTORED_PATH": f"{self.directory}/socket"}
+        self.env = ENVIRONMENT | {"XENSTORED_RUNDIR": self.directory}
         self.clock = self.enterContext(open(self.directory / "clock", "wb"))
         self.start = int(time.time()) - 10 * HOUR
         self.set_clock(-100)
-        daemon = self.enterContext(subprocess.Popen(
-            [BUILD / "daemon/vxenstored", "--no-fork", "--pid-file", self.directory / "pid", "--xen", "off"],
-            env=self.env | {"FAKE_CLOCK_FILE": self.clock.name, "LD_PRELOAD": BUILD / "tests/bin/libother_boot.so"},
-            stderr=subprocess.DEVNULL))
-        self.addCleanup(daemon.terminate)
-        self.client = self.enterContext(WireClient())
-        while self.client.connect_ex(self.env["XENSTORED_PATH"]) != 0:
-            self.assertIsNone(daemon.poll())
-            # Delay: the polling interval.
-            time.sleep(0.05)
+        daemon = self.enterContext(Daemon(self.directory, env=self.env | {
+            "FAKE_CLOCK_FILE": self.clock.name, "LD_PRELOAD": BUILD / "tests/bin/libother_boot.so"}))
+        self.client = self.enterContext(WireClient(daemon.socket))
         self.client.call(Type.READ, "/")
 
     def set_clock(self, seconds):
@@ -39,8 +31,7 @@ class ClockErrorTest(unittest.TestCase):
 
     def vxs(self, command, *times):
         arguments = command.format(*(f"@{self.start + seconds}" for seconds in times)).split()
-        return subprocess.run([BUILD / "tools/vxs", "--json", *arguments], env=self.env, capture_output=True,
-                              text=True, check=False)
+        return run_vxs("--json", *arguments, env=self.env, check=False)
 
     def column(self, field, command, *times):
         result = self.vxs(command, *times)

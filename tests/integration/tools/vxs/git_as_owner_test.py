@@ -10,8 +10,10 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-SYSTEMD = Path(__file__).resolve().parents[4] / "systemd"
-os.environ["PATH"] = f"{os.environ['VXS_BUILD_DIR']}/tools:{os.environ['PATH']}"
+from programs import SOURCE, VXS
+
+SYSTEMD = SOURCE / "systemd"
+os.environ["PATH"] = f"{VXS.parent}:{os.environ['PATH']}"
 
 
 class SameOwner(unittest.TestCase):

@@ -13,14 +13,13 @@ import pathlib
 import re
 import select
 import shutil
-import socket
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
 
-from wire_client import Type, WireClient
+from programs import BUILD, ENVIRONMENT, VXS, Background, Daemon, Etcd, free_port, run, run_vxs, wait_until
+from wire_client import TIMEOUT, Type, WireClient
 
 try:
     import jsonschema
@@ -28,20 +27,9 @@ except ModuleNotFoundError:
     print("SKIP: missing package: python3-jsonschema")
     sys.exit(77)
 
-BUILD = pathlib.Path(os.environ["VXS_BUILD_DIR"]).resolve()
 SCHEMA = json.loads((BUILD / "docs/vxs.schema.json").read_text())
 KINDS = {kind["$ref"].split("/")[-1] for kind in SCHEMA["oneOf"]}
 REPLICATE = BUILD / "replication/vxenstored-replicate"
-TIMEOUT = 60  # seconds
-
-# Maps names to command-line arguments. A name that is not listed is used as the command.
-COMMANDS = {
-    "vms": ["vms"],
-    "pin add": ["pin", "add"],
-    "pin list": ["pin", "list"],
-    "mirror": ["mirror"],
-    "export v1": ["export", "--stream-version", "1"],
-}
 
 FORMATS = jsonschema.FormatChecker(formats=())
 
@@ -62,21 +50,6 @@ def subschemas(schema):
     children = [*schema.get("$defs", {}).values(), *schema.get("properties", {}).values()]
     for child in children + ([schema["items"]] if "items" in schema else []):
         yield from subschemas(child)
-
-
-def eventually(check):
-    deadline = time.monotonic() + TIMEOUT
-    while not (result := check()):
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"condition not met after {TIMEOUT} s")
-        # Delay: the polling interval.
-        time.sleep(0.1)
-    return result
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return server.getsockname()[1]
 
 
 class SchemaTest(unittest.TestCase):
@@ -106,9 +79,8 @@ class OutputTest(unittest.TestCase):
         self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="vxs-json-")))
         (self.dir / "bin").mkdir()
         (self.dir / "run").mkdir()
-        self.env = os.environ | {
+        self.env = ENVIRONMENT | {
             "XENSTORED_RUNDIR": str(self.dir / "run"),
-            "XENSTORED_PATH": "",
             "PATH": os.pathsep.join([str(self.dir / "bin"), str(REPLICATE.parent), os.environ["PATH"]]),
         }
         self.seen = set()
@@ -123,32 +95,20 @@ class OutputTest(unittest.TestCase):
         self.seen.add(kind)
         return value
 
-    def command_line(self, command, arguments, options):
-        return [BUILD / "tools/vxs", "--json", *options, *COMMANDS.get(command, [command]), *map(str, arguments)]
-
-    def vxs(self, command, *arguments, options=(), may_be_empty=False):
+    def vxs(self, *arguments, options=(), may_be_empty=False):
         """Runs a command and returns its validated objects."""
-        argv = self.command_line(command, arguments, options)
-        result = subprocess.run(argv, env=self.env, capture_output=True, text=True, timeout=TIMEOUT)
+        result = run_vxs("--json", *options, *arguments, env=self.env, check=False)
         self.assertTrue(result.stdout or may_be_empty, result)
         return [self.validate(line) for line in result.stdout.splitlines()]
 
     @contextlib.contextmanager
-    def background(self, argv, **options):
-        with subprocess.Popen(argv, env=self.env, **options) as process:
-            try:
-                yield process
-            finally:
-                process.terminate()
-
-    @contextlib.contextmanager
-    def stream(self, command, *arguments, options=()):
+    def stream(self, *arguments, options=()):
         """Starts a long-running command and yields a function that returns its next object."""
-        argv = self.command_line(command, arguments, options)
-        with self.background(argv, stdout=subprocess.PIPE, bufsize=0) as process:
+        with Background(VXS, "--json", *options, *arguments, env=self.env,
+                        stdout=subprocess.PIPE, bufsize=0) as process:
 
             def read():
-                self.assertTrue(select.select([process.stdout], [], [], TIMEOUT)[0], argv)
+                self.assertTrue(select.select([process.stdout], [], [], TIMEOUT)[0], arguments)
                 return self.validate(process.stdout.readline().decode())
 
             yield read
@@ -215,14 +175,14 @@ class OutputTest(unittest.TestCase):
             return nodes and nodes[0]["value"] == value and nodes[0]
 
         write(b"a\xff")
-        self.assertEqual(eventually(lambda: history_has("a\ufffd"))["value_base64"], "Yf8=")
+        self.assertEqual(wait_until(lambda: history_has("a\ufffd"), "the value is recorded")["value_base64"], "Yf8=")
         self.vxs("blame", "/tool/x")
         self.assertTrue(self.vxs("wait", "/tool/x")[0]["satisfied"])
         self.assertIsNone(self.vxs("wait", "--timeout", "1s", "/missing")[0]["value"])
-        self.assertEqual(self.vxs("pin add", "before")[0]["name"], "before")
-        eventually(lambda: self.vxs("pin list", may_be_empty=True))
+        self.assertEqual(self.vxs("pin", "add", "before")[0]["name"], "before")
+        wait_until(lambda: self.vxs("pin", "list", may_be_empty=True), "the pin is listed")
         write(b"b")
-        eventually(lambda: history_has("b"))
+        wait_until(lambda: history_has("b"), "the value is recorded")
         self.assertFalse(self.vxs("restore", "/tool/x", "--at", "before")[0]["applied"])
         with self.stream("log", "--follow", "-n", 1) as read:
             read()
@@ -238,7 +198,7 @@ class OutputTest(unittest.TestCase):
             client.call(Type.WRITE, "/tool/in.valid", "", check=False)
         self.vxs("log", "--op", "refused")
         client.call(Type.WRITE, "/libxl/77/type", "pv")
-        orphans = eventually(lambda: self.vxs("vms", "--orphans", may_be_empty=True))
+        orphans = wait_until(lambda: self.vxs("vms", "--orphans", may_be_empty=True), "the orphan is listed")
         self.assertIn("/libxl/77", orphans[0]["orphaned_paths"])
         self.vxs("quota")
         self.assertEqual(self.vxs("top")[0]["schema"], "client/v1")
@@ -249,7 +209,7 @@ class OutputTest(unittest.TestCase):
         self.vxs("fsck")
         self.assertTrue(self.vxs("report", "-o", self.dir / "report.tar.gz")[0]["placeholders"])
         state = self.dir / "state.stream"
-        self.assertTrue(self.vxs("export v1", state)[0]["losses"])
+        self.assertTrue(self.vxs("export", "--stream-version", 1, state)[0]["losses"])
         imported = self.dir / "imported"
         self.vxs("import", "--journal-dir", imported / "journal", state, options=["--state-dir", imported])
         for name, text in (("dump", '/a = "1"\n'), ("log", "[20261227T10:00:00.250Z] A7 write /a 1\n")):
@@ -258,37 +218,31 @@ class OutputTest(unittest.TestCase):
             for query in (["log", "-p"], ["log", "--graph"], ["blame", "/a"]):
                 self.vxs(*query, options=["--repository", ingested["repository"]])
 
-    def check_pool(self):
-        url, peer = (f"http://127.0.0.1:{free_port()}" for _ in range(2))
+    def check_pool(self, etcd):
         config = self.dir / "pool.toml"
-        config.write_text(f"[replication]\netcd = ['{url}']\nname = 'host-a'\n"
+        config.write_text(f"[replication]\netcd = ['{etcd.url}']\nname = 'host-a'\n"
                           f"lock-dir = '{self.dir}/locks'\n")
         options = ["--config", config]
-        etcd = ["etcd", "--data-dir", self.dir / "etcd", "--listen-peer-urls", peer]
-        etcd += ["--listen-client-urls", url, "--advertise-client-urls", url]
-        etcdctl = ["etcdctl", "--endpoints", url]
-        with self.background(etcd, stderr=subprocess.DEVNULL):
-            member = [*etcdctl, "put", "/vxs/pool/member/host-a", f"address=127.0.0.1:{free_port() - 1}"]
-            eventually(lambda: subprocess.run(member, capture_output=True).returncode == 0)
-            with self.background([REPLICATE, *options, *COMMANDS["mirror"]]):
-                eventually(lambda: any(line.get("state") == "mirroring" for line in
-                                       self.vxs("pool", options=options, may_be_empty=True)))
-                self.check_locks(options)
-                self.vxs("status")
-                subprocess.run([*etcdctl, "put", "/vxs/pool/member/host-b", "address=127.0.0.1:1"], check=True)
-                copies = [REPLICATE, *options, "pool", "copies"]
-                subprocess.run([*copies, "--holders", "host-a"], check=True)
-                eventually(lambda: b"absent" in subprocess.run(copies, capture_output=True).stdout)
-                self.vxs("pool", "copies", options=options)
-            # This host has no Xen, so add a VM by hand now that the mirror has stopped.
-            key = "/vxs/vm/host-a/11111111-2222-3333-4444-555555555555"
-            vm = {"domid": 7, "name": "web1", "since": "2026-12-19T23:00:01Z"}
-            subprocess.run([*etcdctl, "put", key, json.dumps(vm)], check=True)
-            self.assertEqual(self.vxs("pool", "vms", options=options)[0]["vm"], "web1")
-            with self.stream("pool", "watch", options=options) as read:
-                self.assertFalse(read()["removed"])
-                subprocess.run([*etcdctl, "del", key], check=True)
-                eventually(lambda: read()["removed"])
+        etcd.etcdctl("put", "/vxs/pool/member/host-a", f"address=127.0.0.1:{free_port() - 1}")
+        with Background(REPLICATE, *options, "mirror", env=self.env):
+            wait_until(lambda: any(line.get("state") == "mirroring" for line in
+                                   self.vxs("pool", options=options, may_be_empty=True)), "the mirror runs")
+            self.check_locks(options)
+            self.vxs("status")
+            etcd.etcdctl("put", "/vxs/pool/member/host-b", "address=127.0.0.1:1")
+            copies = [REPLICATE, *options, "pool", "copies"]
+            run(*copies, "--holders", "host-a")
+            wait_until(lambda: "absent" in run(*copies, check=False).stdout, "the copy is listed")
+            self.vxs("pool", "copies", options=options)
+        # This host has no Xen, so add a VM by hand now that the mirror has stopped.
+        key = "/vxs/vm/host-a/11111111-2222-3333-4444-555555555555"
+        vm = {"domid": 7, "name": "web1", "since": "2026-12-19T23:00:01Z"}
+        etcd.etcdctl("put", key, json.dumps(vm))
+        self.assertEqual(self.vxs("pool", "vms", options=options)[0]["vm"], "web1")
+        with self.stream("pool", "watch", options=options) as read:
+            self.assertFalse(read()["removed"])
+            etcd.etcdctl("del", key)
+            wait_until(lambda: read()["removed"], "the removal is reported")
 
     def check_other_host(self):
         (self.dir / "copies").mkdir()
@@ -309,14 +263,12 @@ class OutputTest(unittest.TestCase):
         expected = set(KINDS)
         with self.subTest("recorded host"):
             self.check_recorded_host()
-        daemon = [BUILD / "daemon/vxenstored", "--no-fork", "--xen", "off"]
-        with self.background(daemon), WireClient() as client:
-            eventually(lambda: client.connect_ex(str(self.dir / "run/socket")) == 0)
+        with Daemon(self.dir / "run", env=self.env) as daemon, WireClient(daemon.socket) as client:
             with self.subTest("live daemon"):
                 self.check_daemon(client)
             if REPLICATE.exists() and shutil.which("etcd") and shutil.which("etcdctl"):
-                with self.subTest("pool"):
-                    self.check_pool()
+                with self.subTest("pool"), Etcd(self.dir) as etcd:
+                    self.check_pool(etcd)
             else:
                 package = "etcd-server, etcd-client" if REPLICATE.exists() else "libgrpc++-dev"
                 print(f"\nSKIP: missing package: {package}", flush=True)

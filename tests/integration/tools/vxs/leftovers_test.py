@@ -6,7 +6,8 @@ import signal
 import subprocess
 import unittest
 
-from simulated_host import BUILD, DAY, MINUTE, SimulatedHost
+from programs import BUILD
+from simulated_host import DAY, MINUTE, SimulatedHost
 from wire_client import Type
 
 

@@ -6,7 +6,8 @@ import os
 import shutil
 import unittest
 
-from simulated_host import DAY, DISK_SIZE, HOUR, MINUTE, SECOND, SimulatedHost, run
+from programs import run, run_vxs
+from simulated_host import DAY, DISK_SIZE, HOUR, MINUTE, SECOND, SimulatedHost
 from wire_client import Type
 
 
@@ -268,7 +269,7 @@ class Causes(HostTest):
         self.host.vxs("redact", "--yes", "/a")
         self.expect("redaction", alert=False)
         run("git", "clone", "--mirror", f"file://{self.host.history}", self.host.dir / "clone")
-        log = run(self.host.build / "tools/vxs", "-R", self.host.dir / "clone", "log", check=False)
+        log = run_vxs("-R", self.host.dir / "clone", "log", check=False)
         self.assertRegex(log.stderr, "is missing.*unknown reason")
 
     def test_damage_is_not_called_expiry(self):

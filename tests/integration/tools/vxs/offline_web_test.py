@@ -1,7 +1,6 @@
 """Tests `vxs --repository X web` on a machine that has no daemon and no runtime directory."""
 
 import json
-import os
 import pathlib
 import re
 import shlex
@@ -11,7 +10,7 @@ import unittest
 import urllib.error
 import urllib.request
 
-VXS = pathlib.Path(os.environ["VXS_BUILD_DIR"], "tools/vxs").resolve()
+from programs import ENVIRONMENT, VXS, Background, run_vxs
 
 
 def get(url, token):
@@ -30,18 +29,15 @@ def get(url, token):
 class OfflineWebTest(unittest.TestCase):
     def setUp(self):
         directory = self.enterContext(tempfile.TemporaryDirectory())
-        self.environment = os.environ | {"XENSTORED_RUNDIR": f"{directory}/absent/xenstored"}
-        self.environment.pop("XENSTORED_PATH", None)
-        output = subprocess.check_output(
-            [VXS, "ingest", "-", "-o", f"{directory}/saved.git"], env=self.environment, text=True,
-            input='/local/domain/1/name = "web1"\n/local/domain/1/domid = "1"\n')
+        self.environment = ENVIRONMENT | {"XENSTORED_RUNDIR": f"{directory}/absent/xenstored"}
+        output = run_vxs("ingest", "-", "-o", f"{directory}/saved.git", env=self.environment,
+                         input='/local/domain/1/name = "web1"\n/local/domain/1/domid = "1"\n').stdout
         self.arguments = shlex.split(re.search(r"vxs (.* web)$", output, re.M)[1])
 
     def serve(self):
         """Runs the command that `vxs ingest` suggested. Returns the origin and the token."""
-        server = self.enterContext(subprocess.Popen(
-            [VXS, *self.arguments], env=self.environment, stdout=subprocess.PIPE, text=True))
-        self.addCleanup(server.terminate)
+        server = self.enterContext(Background(
+            VXS, *self.arguments, env=self.environment, stdout=subprocess.PIPE, text=True))
         for line in server.stdout:
             # copy=1 makes the page show "Saved history" instead of the daemon's health.
             if url := re.search(r"(http://localhost:\d+)/#.*&copy=1&token=(\w+)", line):
@@ -59,9 +55,8 @@ class OfflineWebTest(unittest.TestCase):
         state = pathlib.Path(self.environment["XENSTORED_RUNDIR"], "state")
         state.mkdir(parents=True)
         pathlib.Path(self.arguments[1]).rename(state / "history.git")
-        with subprocess.Popen([VXS, "--json", "web"], env=self.environment, stdout=subprocess.PIPE) as server:
+        with Background(VXS, "--json", "web", env=self.environment, stdout=subprocess.PIPE) as server:
             line = server.stdout.readline()
-            server.terminate()
         self.assertRegex(json.loads(line)["ssh_command"], r"-L (\d+):localhost:\1 ")
 
     def test_two_servers_have_their_own_ports_and_tokens(self):

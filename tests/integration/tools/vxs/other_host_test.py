@@ -4,19 +4,14 @@ tests/system/etcd/pool_queries_test.py covers the ages of copies, and fetching.
 """
 
 import json
-import lzma
 import re
 import shlex
-import subprocess
 import tarfile
 import unittest
-from pathlib import Path
 
 from aged_store import copy_aged_store
-from simulated_host import BUILD, ENVIRONMENT, SimulatedHost, run
-
-SOURCE = Path(__file__).resolve().parents[4]
-RECORDINGS = SOURCE / "tests/recordings/vxenstored"
+from programs import SOURCE, VXS, import_recording, run, run_vxs
+from simulated_host import SimulatedHost
 
 
 class OtherHostTest(unittest.TestCase):
@@ -31,13 +26,11 @@ class OtherHostTest(unittest.TestCase):
         cls.config.write_text(f"[replication]\netcd = ['http://127.0.0.1:1']\nname = 'here'\n"
                               f"copies-dir = '{cls.copies}'\n")
         for name in ("hvm", "life-cycle"):
-            run("git", "init", "--bare", "--object-format=sha1", "--initial-branch=main", cls.copies / f"{name}.git")
-            subprocess.run(["git", "--git-dir", cls.copies / f"{name}.git", "fast-import", "--quiet"], check=True,
-                           env=ENVIRONMENT, input=lzma.decompress((RECORDINGS / f"{name}.fast-export.xz").read_bytes()))
+            import_recording(f"vxenstored/{name}.fast-export.xz", cls.copies / f"{name}.git")
 
     def vxs(self, command, **variables):
-        return run(BUILD / "tools/vxs", "--config", self.config, *shlex.split(command), check=False,
-                   env=self.host.environment | variables)
+        return run_vxs("--config", self.config, *shlex.split(command), check=False,
+                       env=self.host.environment | variables)
 
     def test_queries_read_only_the_copy_and_state_its_age(self):
         for command in ("log -n 5", "vms", "ls /local", "read /local/domain/0/name", "blame /local/domain/0/name",
@@ -73,13 +66,12 @@ class OtherHostTest(unittest.TestCase):
         self.assertEqual(self.vxs("--host '' log").returncode, 2)
         for name in ("typo", "../copies/hvm", "hvm~1"):
             self.assertEqual(self.vxs(f"--host {name} log").returncode, 3)
-        alone = run(BUILD / "tools/vxs", "--config=/dev/null", "--host=hvm", "log", check=False,
-                    env=self.host.environment)
+        alone = run_vxs("--config=/dev/null", "--host=hvm", "log", check=False, env=self.host.environment)
         self.assertIn("not in a pool", alone.stderr)
 
     def test_completion_offers_the_hosts(self):
         wrapper = self.host.dir / "vxs"
-        wrapper.write_text(f'#!/bin/sh\nexec "{BUILD}/tools/vxs" --config "{self.config}" "$@"\n')
+        wrapper.write_text(f'#!/bin/sh\nexec "{VXS}" --config "{self.config}" "$@"\n')
         wrapper.chmod(0o755)
         for words, expected in (("--host h", "hvm\n"), ("--host hvm bla", "blame\n"), ("--host hvm why l", "")):
             result = run("bash", SOURCE / "tools/vxs/completion/vxs", "vxs", *words.split(),

@@ -18,7 +18,8 @@ import uuid
 import zlib
 
 from aged_store import copy_aged_store
-from simulated_host import BUILD, SimulatedHost, wait_until
+from programs import ENVIRONMENT, VXS, Background, run, run_vxs, wait_until
+from simulated_host import SimulatedHost
 from wire_client import Type, WireClient
 
 HISTORY = "vxs-report/history.git/"
@@ -50,13 +51,11 @@ class Fixture(unittest.TestCase):
         self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.file, self.tmp = self.dir / "report.tar.gz", self.dir / "tmp"
         self.tmp.mkdir()
-        self.environment = os.environ | {"TMPDIR": str(self.tmp), "XENSTORED_RUNDIR": str(self.dir)}
+        self.environment = ENVIRONMENT | {"TMPDIR": str(self.tmp), "XENSTORED_RUNDIR": str(self.dir)}
 
     def vxs(self, *arguments, source=None, status=(0,)):
-        command = [BUILD / "tools/vxs", *(["-R", source or self.file] if source != "" else []), *map(str, arguments)]
-        result = subprocess.run(command, env=self.environment, cwd=self.dir, capture_output=True, text=True,
-                                timeout=120)
-        self.assertIn(result.returncode, status, (arguments, result.stdout, result.stderr))
+        selection = ["-R", source or self.file] if source != "" else []
+        result = run_vxs(*selection, *arguments, statuses=status, env=self.environment, cwd=self.dir, timeout=120)
         self.assertEqual(list(self.tmp.iterdir()), [])
         return result.stdout + result.stderr
 
@@ -364,8 +363,7 @@ class RecipientTest(Fixture):
 
     def test_restore_refuses_every_form(self):
         unpacked, clone = self.unpack(), self.dir / "clone"
-        subprocess.run(["git", "clone", "-q", "--mirror", "--no-local", unpacked, clone], check=True,
-                       env=os.environ | {"GIT_DEFAULT_REF_FORMAT": "files"})
+        run("git", "clone", "--mirror", "--no-local", unpacked, clone)
         git(clone, "update-ref", "refs/heads/main", "main^")
         with SimulatedHost() as host:
             host.boot()
@@ -375,8 +373,8 @@ class RecipientTest(Fixture):
                     self.assertIn("cannot use a report", result.stderr)
 
     def test_web_unpacks_once_and_leaves_nothing_if_killed(self):
-        with subprocess.Popen([BUILD / "tools/vxs", "-R", self.file, "--json", "web"], env=self.environment,
-                              stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as server:
+        with Background(VXS, "-R", self.file, "--json", "web", env=self.environment,
+                        stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as server:
             try:
                 url = json.loads(server.stdout.readline())["url"]
                 self.file.write_text("no longer a report")

@@ -1,15 +1,11 @@
 """Tests the notes, errors and hints that a user of saved histories sees."""
 
-import lzma
-import os
 import pathlib
-import subprocess
 import tempfile
-import time
 import unittest
 
-BUILD = pathlib.Path(os.environ["VXS_BUILD_DIR"]).resolve()
-RECORDINGS = pathlib.Path(os.environ["VXS_SOURCE_DIR"], "tests/recordings/vxenstored")
+from programs import ENVIRONMENT, Daemon, import_recording, run, run_vxs, wait_until
+
 LATER = "2099-01-01"
 END_NOTE = "note: the history ends at "
 
@@ -17,20 +13,15 @@ END_NOTE = "note: the history ends at "
 class SavedHistoryTest(unittest.TestCase):
     def setUp(self):
         self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.options = {"cwd": self.directory, "env": os.environ | {
-            "XENSTORED_RUNDIR": str(self.directory), "XENSTORED_PATH": f"{self.directory}/socket",
-            "GIT_CONFIG_GLOBAL": "/dev/null", "GIT_DEFAULT_REF_FORMAT": "files", "GIT_DEFAULT_HASH": "sha1"}}
-        self.git("init --bare --initial-branch=main races.git")
-        self.git("--git-dir races.git fast-import",
-                 lzma.decompress((RECORDINGS / "races.fast-export.xz").read_bytes()))
+        import_recording("vxenstored/races.fast-export.xz", self.directory / "races.git")
 
-    def git(self, command, stdin=b""):
-        subprocess.run(["git", *command.split()], input=stdin, check=True, capture_output=True, **self.options)
+    def git(self, command):
+        run("git", *command.split(), cwd=self.directory)
 
     def vxs(self, command, repository="races.git"):
         selection = ["--repository", repository] if repository else []
-        return subprocess.run([BUILD / "tools/vxs", *selection, *command.split()],
-                              capture_output=True, text=True, check=False, **self.options)
+        return run_vxs(*selection, *command.split(), check=False, cwd=self.directory,
+                       env=ENVIRONMENT | {"XENSTORED_RUNDIR": self.directory})
 
     def test_only_a_time_after_the_end_gets_one_note(self):
         for command in ("why --since T", "why --at T --since T", "why dom0@T", "vms --since T", "diff T now",
@@ -42,19 +33,11 @@ class SavedHistoryTest(unittest.TestCase):
                     self.assertEqual(errors.count(END_NOTE), count, errors)
 
     def test_a_quiet_host_gets_the_note_only_after_its_daemon_stops(self):
-        daemon = self.enterContext(subprocess.Popen(
-            [BUILD / "daemon/vxenstored", "--no-fork", "--pid-file", self.directory / "pid", "--xen", "off"],
-            stderr=subprocess.DEVNULL, **self.options))
-        self.addCleanup(daemon.terminate)
-        deadline = time.monotonic() + 60
-        while errors := self.vxs("why", None).stderr:
-            self.assertLess(time.monotonic(), deadline, errors)
-            # Delay: the polling interval.
-            time.sleep(0.1)
+        daemon = self.enterContext(Daemon(self.directory))
+        wait_until(lambda: not self.vxs("why", None).stderr, "vxs prints no note")
         for repository in None, "state/history.git":
             self.assertEqual(self.vxs(f"why --since {LATER}", repository).stderr, "")
-        daemon.terminate()
-        daemon.wait()
+        daemon.stop()
         self.assertEqual(self.vxs(f"why --since {LATER}", None).stderr.count(END_NOTE), 1)
 
     def test_other_git_repositories_are_rejected(self):

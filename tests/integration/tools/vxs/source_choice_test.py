@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import lzma
 import os
 import pathlib
 import re
@@ -10,12 +9,10 @@ import signal
 import socket
 import subprocess
 import tempfile
-import time
 import unittest
 import urllib.request
 
-BUILD = pathlib.Path(os.environ["VXS_BUILD_DIR"]).resolve()
-RECORDINGS = pathlib.Path(os.environ["VXS_SOURCE_DIR"], "tests/recordings/vxenstored")
+from programs import BUILD, ENVIRONMENT, Background, Daemon, free_port, import_recording, run, wait_until
 
 # Every command must be in one of these lists.
 QUERIES = ["vms", "why", "report -o report", "log", "show 5", "diff 5", "blame /tool", "ls /", "read /tool",
@@ -37,19 +34,23 @@ def get(url, token=""):
         return response.read().decode()
 
 
+def try_to(fetch, address):
+    with contextlib.suppress(OSError):
+        return fetch(address)
+
+
 class SourceChoiceTest(unittest.TestCase):
     def setUp(self):
         self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.environment = os.environ | {
-            "PATH": f"{BUILD}/tools:{BUILD}/daemon:{os.environ['PATH']}", "VXS_REPOSITORY": "",
-            "XENSTORED_RUNDIR": str(self.directory), "XENSTORED_PATH": f"{self.directory}/socket",
-            "GIT_CONFIG_GLOBAL": "/dev/null", "GIT_DEFAULT_REF_FORMAT": "files", "GIT_DEFAULT_HASH": "sha1"}
+        self.environment = ENVIRONMENT | {
+            "PATH": f"{BUILD}/tools:{os.environ['PATH']}", "VXS_REPOSITORY": "",
+            "XENSTORED_RUNDIR": str(self.directory), "XENSTORED_PATH": f"{self.directory}/socket"}
 
-    def shell(self, command, stdin=b"", **variables):
+    def shell(self, command, stdin="", **variables):
         """Returns the exit status and both outputs."""
-        result = subprocess.run(["bash", "-c", command], cwd=self.directory, env=self.environment | variables,
-                                input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=120)
-        return result.returncode, result.stdout.decode()
+        result = run("bash", "-c", command, check=False, cwd=self.directory, env=self.environment | variables,
+                     input=stdin, stderr=subprocess.STDOUT, errors="strict", timeout=120)
+        return result.returncode, result.stdout
 
     def expect(self, command, statuses=(0,), text="", **options):
         status, output = self.shell(command, **options)
@@ -57,29 +58,15 @@ class SourceChoiceTest(unittest.TestCase):
         self.assertIn(text, output, command)
         return output
 
-    def wait_until(self, condition):
-        deadline = time.monotonic() + 60
-        while True:
-            with contextlib.suppress(OSError):
-                if condition():
-                    return
-            self.assertLess(time.monotonic(), deadline)
-            # Delay: the polling interval.
-            time.sleep(0.01)
-
     def spawn(self, command):
-        process = self.enterContext(subprocess.Popen(
-            ["bash", "-c", f"exec {command}"], cwd=self.directory, env=self.environment,
-            stdout=subprocess.PIPE, stderr=subprocess.DEVNULL))
-        self.addCleanup(process.terminate)
-        return process
+        return self.enterContext(Background("bash", "-c", f"exec {command}", cwd=self.directory, env=self.environment,
+                                            stdout=subprocess.PIPE, stderr=subprocess.DEVNULL))
 
     def start_daemon(self, options="", value="live", publish=True):
-        daemon = self.spawn(f"vxenstored --no-fork --xen off --watchdog 0s --pid-file pid {options}")
-        self.wait_until(lambda: int((self.directory / "pid").read_text() or 0) == daemon.pid)
+        daemon = self.enterContext(Daemon(self.directory, "--watchdog", "0s", *options.split(), cwd=self.directory))
         self.expect(f"xenstore-write /tool/a {value}")
         if publish:
-            self.wait_until(lambda: self.shell("vxs read /tool/a") == (0, value + "\n"))
+            wait_until(lambda: self.shell("vxs read /tool/a") == (0, value + "\n"), "the value is recorded")
         return daemon
 
     def start_web(self, command):
@@ -87,8 +74,7 @@ class SourceChoiceTest(unittest.TestCase):
         return lambda query: get(f"{url.split('#')[0]}api/{query}", url.split("token=")[1])
 
     def import_copy(self):
-        self.expect("git init --bare -b main copy && git --git-dir copy fast-import",
-                    stdin=lzma.decompress((RECORDINGS / "basic.fast-export.xz").read_bytes()))
+        import_recording("vxenstored/basic.fast-export.xz", self.directory / "copy")
 
     def test_the_lists_have_every_command(self):
         listed = (QUERIES + CHANGES + LOCAL_CHANGES + HOST_QUERIES + HOST_CHANGES + POOL_QUERIES +
@@ -114,7 +100,7 @@ class SourceChoiceTest(unittest.TestCase):
                 for command in HOST_QUERIES + HOST_CHANGES + POOL_QUERIES + POOL_CHANGES:
                     self.expect(f"{vxs} {command}", (2,), "not on a history")
         self.expect("vxs -R copy ingest -", (2,), "cannot use --repository")
-        self.expect("VXS_REPOSITORY=copy vxs ingest -", stdin=b'/a = "1"\n')
+        self.expect("VXS_REPOSITORY=copy vxs ingest -", stdin='/a = "1"\n')
 
     def test_changes_need_an_option_that_names_the_daemons_history(self):
         self.start_daemon()
@@ -156,13 +142,11 @@ class SourceChoiceTest(unittest.TestCase):
         daemon = self.start_daemon()
         (self.directory / "my.toml").touch()
         web = self.start_web("vxs --config my.toml")
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            port = free.getsockname()[1]
+        port = free_port()
         self.spawn(f"vxs --config my.toml metrics --listen {port}")
         metrics = f"http://127.0.0.1:{port}/metrics"
-        self.wait_until(lambda: get(metrics))
-        daemon.terminate()
-        daemon.wait()
+        wait_until(lambda: try_to(get, metrics), "the metrics are served")
+        daemon.stop()
         self.start_daemon("--state-dir moved", "second")
         (self.directory / "my.toml").write_text("[history\n")
         self.assertIn("second", web("read?path=/tool/a"))
@@ -183,7 +167,7 @@ class SourceChoiceTest(unittest.TestCase):
         self.assertRegex(web("read?path=/tool/a"), "(?s)live.*/socket did not reply")
         self.assertIn(b"vxenstored_up 0", metrics.stdout.read())
         os.kill(pid, signal.SIGCONT)
-        self.wait_until(lambda: json.loads(web("status"))["daemon"])
+        wait_until(lambda: (status := try_to(web, "status")) and json.loads(status)["daemon"], "the daemon replies")
 
     def test_suggested_commands_work_in_a_shell(self):
         self.import_copy()

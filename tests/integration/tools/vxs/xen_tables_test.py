@@ -13,9 +13,10 @@ import time
 import unittest
 import urllib.request
 
+from programs import VXS, Background, run_vxs, wait_until
+
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "races"))
-from clients import Client  # noqa: E402
-from history import BUILD, ENVIRONMENT, HistoryTest  # noqa: E402
+from live_history import LiveHistoryTest  # noqa: E402
 
 DRIVER_DOMAIN = 2
 
@@ -36,21 +37,14 @@ def markers(text):
     return set(re.findall(r"mark\d+", text))
 
 
-class XenTablesTest(HistoryTest):
+class XenTablesTest(LiveHistoryTest):
     def setUp(self):
         super().setUp()
-        self.directory.chmod(0o755)  # A daemon that root starts changes its user.
-        self.repository = self.directory / "state/history.git"
-        self.environment = ENVIRONMENT | {"XENSTORED_RUNDIR": self.directory}
-        pid_file = self.directory / "pid"
-        self.start(BUILD / "daemon/vxenstored", "--no-fork", "--xen", "off", "--pid-file", pid_file)
-        self.wait_until(lambda: pid_file.exists() and pid_file.read_text())
-        self.client = Client(self.directory / "socket", "xl")
-        self.addCleanup(self.client.close)
         self.create_vm(DRIVER_DOMAIN, "driver")
         self.publish()
 
-        server = self.start(*self.command("web"), stdout=subprocess.PIPE, text=True)
+        server = self.enterContext(Background(
+            VXS, *self.source(), "web", env=self.supervisor.environment, stdout=subprocess.PIPE, text=True))
         origin = next(url[0] for line in server.stdout if (url := re.search(r"http://localhost:\d+", line)))
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         for name in ("xen.js", "xen_tables.js"):
@@ -58,28 +52,14 @@ class XenTablesTest(HistoryTest):
                 (self.directory / name).write_bytes(response.read())
         self.tables = json.loads(re.search("{.*}", (self.directory / "xen_tables.js").read_text())[0])
 
-    def start(self, *command, **options):
-        process = self.enterContext(subprocess.Popen(command, env=self.environment, **options))
-        self.addCleanup(process.terminate)
-        return process
-
-    def wait_until(self, condition):
-        deadline = time.monotonic() + 120
-        while not condition():
-            self.assertLess(time.monotonic(), deadline)
-            # Delay: the polling interval.
-            time.sleep(0.05)
-
     def output(self, *arguments):
-        return subprocess.run([BUILD / "tools/vxs", *map(str, arguments)], env=self.environment, text=True,
-                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              timeout=60, check=False).stdout
+        return run_vxs(*arguments, env=self.supervisor.environment, stderr=subprocess.STDOUT, check=False).stdout
 
     def publish(self):
         """Waits until all changes are in the history."""
         value = str(time.monotonic_ns())
         self.client.call("write", "/tool/published", value)
-        self.wait_until(lambda: value in self.output("read", "/tool/published"))
+        wait_until(lambda: value in self.output("read", "/tool/published"), "the history has caught up")
 
     def write(self, nodes):
         transaction = int(self.client.call("start"))

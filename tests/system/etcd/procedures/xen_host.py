@@ -6,7 +6,8 @@ import shutil
 import textwrap
 import time
 
-from machines import BUILD, SOURCE, Machine, create_network
+from machines import Machine, create_network
+from programs import BUILD, SOURCE
 from simulated_host import STORE_GFN, Guest
 from wire_client import Type, WireClient
 
