@@ -205,7 +205,7 @@ TEST_F(DiskFault, Bug_JournalDiskFullAtFirstStart_CreatesInitialTreeOnceSpaceIsF
   };
   EXPECT_EQ(perms("/tool/xenstored"), zstrings({"n0"}));
   ASSERT_NO_FATAL_FAILURE(expect_history_catches_up());
-  const std::string log = git(daemon_->history_dir(), "log --reverse --format=%s main").out;
+  const std::string log = git(daemon_->history_dir(), "log --reverse --format=%s main").text;
   EXPECT_EQ(log.substr(0, log.find('\n')), "daemon: create initial tree") << log;
   // The start record must have been written too, or the next daemon would not count this start.
   const std::string restarts = status_value(*client_, "restarts");

@@ -196,7 +196,7 @@ TEST_F(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
   // journal" is also valid, because the journal drops the records that a lagging history needs once
   // they exceed a limit.
   const auto subjects = git(daemon_->history_dir(), "log --format=%s main --not " + head);
-  std::istringstream lines(subjects.out);
+  std::istringstream lines(subjects.text);
   int low_space_gaps = 0;
   for (std::string line; std::getline(lines, line);) {
     if (!line.starts_with("gap: ")) continue;
@@ -204,7 +204,7 @@ TEST_F(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
     low_space_gaps += is_low_space ? 1 : 0;
     EXPECT_TRUE(is_low_space || line.ends_with("): records are no longer in the journal")) << line;
   }
-  EXPECT_EQ(low_space_gaps, 1) << subjects.out;
+  EXPECT_EQ(low_space_gaps, 1) << subjects.text;
   EXPECT_EQ(fsck(daemon_->history_dir()), "");
   EXPECT_EQ(compare_with_history(daemon_->history_dir(), dump_store(*client_)), "");
   // Each suspension and each resumption is logged exactly once.

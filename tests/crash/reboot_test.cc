@@ -94,7 +94,7 @@ class Reboot : public testing::TestWithParam<RebootSetup> {
             "log --first-parent --reverse "
             "--format='%s|%(trailers:key=Boot,valueonly,separator=%x20)' main | "
             "sed -E 's/ at #[0-9]+/ at #N/; s/^[^ ]+ create/create/'")
-            .out);
+            .text);
     std::vector<std::string> lines;
     for (std::string line; std::getline(text, line);) lines.push_back(line);
     return lines;
@@ -126,7 +126,8 @@ TEST_P(Reboot, SequenceNumbersContinueAfterCleanShutdown) {
   EXPECT_EQ(log(), (std::vector<std::string>{"create initial tree|boot-1", "create /a v|boot-1",
                                              "reset: empty tree at #N: host rebooted|boot-2",
                                              "create initial tree|boot-2", "create /b v|boot-2"}));
-  EXPECT_EQ(git(daemon_.history_dir(), "log --format=%B main").out.find("Gap:"), std::string::npos);
+  EXPECT_EQ(git(daemon_.history_dir(), "log --format=%B main").text.find("Gap:"),
+            std::string::npos);
 }
 
 // The second boot acknowledges a write that never reaches the history. The first boot's clean
@@ -166,12 +167,12 @@ TEST_P(Reboot, Bug_HistoryRecordsResetAndAllChangesOfNewBoot) {
   EXPECT_EQ(log(), (std::vector<std::string>{"create initial tree|boot-1", "create /a v|boot-1",
                                              "reset: empty tree at #N" + reset + "|boot-2",
                                              "create initial tree|boot-2", "create /b v|boot-2"}));
-  EXPECT_EQ(git(daemon_.history_dir(), "log --format=%B main").out.find("Missing-Changes:"),
+  EXPECT_EQ(git(daemon_.history_dir(), "log --format=%B main").text.find("Missing-Changes:"),
             std::string::npos)
       << "skipped sequence numbers are not changes";
   EXPECT_EQ(fsck(daemon_.history_dir()), "");
   EXPECT_EQ(compare_with_history(daemon_.history_dir(), dump(), "/b"), "");
-  EXPECT_EQ(git(daemon_.history_dir(), "show " + head + ":a").out, "v\n");
+  EXPECT_EQ(git(daemon_.history_dir(), "show " + head + ":a").text, "v\n");
 
   // A restart within the same boot keeps the state and continues the history.
   daemon_.restart();
@@ -230,7 +231,7 @@ class LostJournal : public testing::Test {
       std::filesystem::remove(tmp);
     }
     daemon.restart();
-    const auto log = [&] { return git(daemon.history_dir(), "log --format=%B main").out; };
+    const auto log = [&] { return git(daemon.history_dir(), "log --format=%B main").text; };
     // Wait for the commit. A daemon that is stopped earlier leaves it to its successor.
     (void)support::eventually(
         [&] { return log().find("checkpoints were lost") != std::string::npos; });
@@ -284,7 +285,7 @@ TEST_F(LostJournal, Bug_KeepsWritesMadeWhileHistoryWasUnreadable) {
       EXPECT_EQ(client.call(support::kRead, zstrings({"/a"})).payload, "live") << daemon.output();
     }
     EXPECT_EQ(daemon.terminate(), 0);
-    EXPECT_EQ(git(daemon.history_dir(), "show main:a").out, "live\n") << daemon.output();
+    EXPECT_EQ(git(daemon.history_dir(), "show main:a").text, "live\n") << daemon.output();
   }
 }
 
@@ -384,7 +385,7 @@ TEST(HistoryAhead, Bug_KeepsWritesMadeWhileHistoryWasUnreadable) {
     EXPECT_EQ(client.call(support::kRead, zstrings({"/a"})).payload, "live") << daemon.output();
     EXPECT_EQ(daemon.terminate(), 0);
   }
-  EXPECT_EQ(git(daemon.history_dir(), "show main:a").out, "live\n") << daemon.output();
+  EXPECT_EQ(git(daemon.history_dir(), "show main:a").text, "live\n") << daemon.output();
 }
 
 }  // namespace

@@ -224,7 +224,7 @@ TEST_P(Recovery, AfterLossOfHistory_RebuildsHistoryFromCompleteJournal) {
   daemon_.restart();
   EXPECT_EQ(difference(before, dump()), "");
   expect_writes_continue(highest_generation(before));
-  EXPECT_NE(git(daemon_.history_dir(), "log --format=%s main").out.find("initial tree"),
+  EXPECT_NE(git(daemon_.history_dir(), "log --format=%s main").text.find("initial tree"),
             std::string::npos);
 }
 
@@ -250,7 +250,7 @@ TEST_P(Recovery, AfterLossOfHistory_RecordsGapIfJournalIsIncomplete) {
   daemon_.restart();
   EXPECT_EQ(difference(before, dump()), "");
   expect_writes_continue(highest_generation(before));
-  EXPECT_EQ(git(daemon_.history_dir(), "rev-list --max-parents=0 --count main").out, "1\n");
+  EXPECT_EQ(git(daemon_.history_dir(), "rev-list --max-parents=0 --count main").text, "1\n");
   expect_logged_since(log_offset, "history: recorded #1..#");
 }
 
@@ -274,7 +274,7 @@ TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_RestoresFromHistoryWithHigherG
   expect_writes_continue(highest_generation(after));
   expect_still_on_main(head);
   // The gap commit must not give a count, because it is unknown.
-  const auto log = git(daemon_.history_dir(), "log --format=%B main").out;
+  const auto log = git(daemon_.history_dir(), "log --format=%B main").text;
   EXPECT_NE(log.find("Reason: journal and checkpoints were lost"), std::string::npos);
   EXPECT_EQ(log.find("Missing-Changes:"), std::string::npos);
   // The restored state must survive another restart.
@@ -322,7 +322,7 @@ TEST_P(Recovery, Bug_StaleHistoryDoesNotReplaceNewerState) {
     if (!kill_immediately) expect_history_matches_store();
   }
   expect_still_on_main(head);
-  const auto log = git(daemon_.history_dir(), "log --format=%B main").out;
+  const auto log = git(daemon_.history_dir(), "log --format=%B main").text;
   EXPECT_NE(log.find("Reason: history was disabled"), std::string::npos);
   expect_writes_continue(highest_generation(before));
   stop_cleanly();
@@ -350,7 +350,7 @@ TEST_P(Recovery, StaleHistoryWithLowerSeqContinuesFromCurrentState) {
   daemon_.restart();
   EXPECT_EQ(difference(before, dump()), "");
   expect_writes_continue(highest_generation(before));
-  const auto log = git(daemon_.history_dir(), "log --format=%B main").out;
+  const auto log = git(daemon_.history_dir(), "log --format=%B main").text;
   EXPECT_NE(log.find("Reason: history was disabled"), std::string::npos);
 }
 
@@ -369,7 +369,7 @@ TEST_P(Recovery, HistoryRecordsChangesMadeWhileDisabled) {
   daemon_.restart();
   EXPECT_EQ(difference(before, dump()), "");
   expect_writes_continue(highest_generation(before));
-  const auto log = git(daemon_.history_dir(), "log --format=%s main").out;
+  const auto log = git(daemon_.history_dir(), "log --format=%s main").text;
   EXPECT_NE(log.find(" create /a/untracked"), std::string::npos) << log;
 }
 

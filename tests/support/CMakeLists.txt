@@ -69,7 +69,6 @@ vxs_test_library(vxs_test_history
     history/git_tool.cc
     history/layout_repo.cc
     history/repository.cc
-    history/run_fsck.cc
     history/sample_history.cc
     history/scenario.cc
     history/tree_image.cc

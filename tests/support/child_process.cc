@@ -12,6 +12,8 @@
 #include <string_view>
 #include <utility>
 
+#include "store/base/c_strings.hh"
+#include "store/base/process_exit.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/processes.hh"
 
@@ -41,13 +43,6 @@ std::vector<std::string> build_environment(const Command& command) {
   return result;
 }
 
-std::vector<char*> to_c_array(std::vector<std::string>& strings) {
-  std::vector<char*> result;
-  for (std::string& text : strings) result.push_back(text.data());
-  result.push_back(nullptr);
-  return result;
-}
-
 // Runs between fork() and exec in a multi-threaded process, so it may only make async-signal-safe
 // calls.
 [[noreturn]] void exec_child(char** argv, char** envp, int output, pid_t parent, bool is_group) {
@@ -70,8 +65,8 @@ std::vector<char*> to_c_array(std::vector<std::string>& strings) {
 ChildProcess::ChildProcess(const Command& command) : has_group_(command.is_group) {
   std::vector<std::string> arguments = command.argv;
   std::vector<std::string> environment = build_environment(command);
-  const std::vector<char*> argv = to_c_array(arguments);
-  const std::vector<char*> envp = to_c_array(environment);
+  const std::vector<char*> argv = c_strings(arguments);
+  const std::vector<char*> envp = c_strings(environment);
   int output = -1;
   if (!command.output.empty()) {
     output = open(command.output.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
@@ -127,10 +122,7 @@ void ChildProcess::kill9() {
   }
   if (pid_ <= 0 || status_) return;
   kill(pid_, SIGKILL);
-  int status = 0;
-  while (waitpid(pid_, &status, 0) < 0 && errno == EINTR) {
-  }
-  status_ = status;
+  status_ = reap_child(pid_).value_or(0);
 }
 
 }  // namespace vxs::support

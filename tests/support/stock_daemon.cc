@@ -1,8 +1,5 @@
 #include "tests/support/stock_daemon.hh"
 
-#include <unistd.h>
-
-#include <chrono>
 #include <filesystem>
 
 #include "tests/support/daemon_ready.hh"

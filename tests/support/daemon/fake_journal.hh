@@ -1,4 +1,4 @@
-// An in-memory Journal for tests. It discards the records' contents, tracks their sizes and kinds,
+// An in-memory Journal for tests. It discards the records' contents, tracks their sizes,
 // and lets the test inject errors and control when records become durable.
 #pragma once
 
@@ -29,7 +29,6 @@ class FakeJournal final : public store::Journal {
   std::uint64_t journal_bytes = 0;
   std::uint64_t appended_bytes = 0;
   std::vector<std::size_t> frame_sizes;    // frame size of each record in bytes
-  std::vector<std::size_t> record_kinds;   // store::Record variant index of each record
   std::vector<store::RequestId> requests;  // the request that each record completes
   struct Refusal {
     std::string text;  // "DOMID REQUEST PATH ERROR [QUOTA=LIMIT] COUNT"
@@ -63,7 +62,6 @@ class FakeJournal final : public store::Journal {
     }
     ++last_;
     if (on_append) on_append(record);
-    record_kinds.push_back(record.index());
     requests.push_back(completed_request(record));
     if (const auto* state = std::get_if<store::StateRecord>(&record)) note_refusal(state->change);
     if (append_is_durable()) durable_ = last_;

@@ -136,8 +136,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   int bind_errno = 0;
   Port host_port = 0;              // xsd_port, the port of dom0's ring.
   std::uint64_t unmask_count = 0;  // Number of calls, each of which may unmask several ports.
-  std::uint64_t notifications = 0;
-  int mapped_pages = 0;  // Number of pages currently mapped.
+  int mapped_pages = 0;            // Number of pages currently mapped.
   [[nodiscard]] std::size_t bound_port_count() const { return ports_.size(); }
   [[nodiscard]] bool masked(Port local) const { return ports_.at(local).masked; }
 
@@ -185,7 +184,6 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     if (on_each_call) on_each_call();
     const auto found = ports_.find(local);
     if (found == ports_.end()) return;
-    ++notifications;
     const auto domain = domains_.find(found->second.domid);
     if (domain != domains_.end() && found->second.remote != 0) ++domain->second.notification_count;
   }

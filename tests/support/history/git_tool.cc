@@ -9,8 +9,8 @@
 #include <stdexcept>
 #include <utility>
 
+#include "store/base/text.hh"
 #include "tests/support/contents.hh"
-#include "tests/support/history/run_fsck.hh"
 #include "tests/support/shared_memory.hh"
 #include "tests/support/shell.hh"
 #include "tests/support/temp_dir.hh"
@@ -61,6 +61,19 @@ std::string indexer_error(const std::string& pack) {
   return error;
 }
 
+// Git 2.53 mistakes the lock file of a ref for a ref, even if Git itself holds the lock.
+Output without_lock_errors(const Output& fsck) {
+  constexpr int kBadRefsStatus = 8;
+  if (fsck.status != kBadRefsStatus) return fsck;
+  Output result{.status = 0, .text = {}};
+  for (const std::string& line : lines(fsck.text)) {
+    if (line.find(".lock", line.find("refs/")) != std::string::npos) continue;
+    if (!line.starts_with("notice: ")) return fsck;
+    result.text += line + '\n';
+  }
+  return result.text == fsck.text ? fsck : result;
+}
+
 }  // namespace
 
 Output shell(const std::string& command) {
@@ -79,6 +92,23 @@ std::string git_ok(const std::string& repository, const std::string& arguments) 
   Output output = git(repository, arguments);
   if (output.status != 0) throw std::runtime_error("git " + arguments + ": " + output.text);
   return output.text;
+}
+
+Output run_fsck(const std::string& repository) {
+  Output fsck;
+  // Git fails if a superseded pack is deleted after it has started (docs/reference/git-format.md).
+  for (bool was_pack_deleted = true; was_pack_deleted;) {
+    std::vector<std::filesystem::path> files;
+    std::error_code ignored;
+    for (const auto& file :
+         std::filesystem::directory_iterator(repository + "/objects/pack", ignored)) {
+      files.push_back(file.path());
+    }
+    fsck = git(repository, "fsck --full --strict --no-progress --no-dangling");
+    const auto exists = [](const auto& path) { return std::filesystem::exists(path); };
+    was_pack_deleted = !fsck.text.empty() && !std::ranges::all_of(files, exists);
+  }
+  return without_lock_errors(fsck);
 }
 
 std::string fsck_errors(const std::string& repository) {
@@ -140,13 +170,8 @@ std::vector<CommittedFile> files_of_commit(const std::string& repository,
 }
 
 std::vector<std::string> lines(std::string_view text) {
-  std::vector<std::string> result;
-  while (!text.empty()) {
-    const std::size_t end = text.find('\n');
-    result.emplace_back(text.substr(0, end));
-    text = end == std::string_view::npos ? std::string_view{} : text.substr(end + 1);
-  }
-  return result;
+  const std::vector<std::string_view> views = split_lines(text);
+  return {views.begin(), views.end()};
 }
 
 }  // namespace vxs::history_test

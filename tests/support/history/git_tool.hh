@@ -19,6 +19,9 @@ std::string git_ok(const std::string& repository, const std::string& arguments);
 /// Runs a shell command.
 [[nodiscard]] Output shell(const std::string& command);
 
+/// Runs `git fsck --full --strict` on a repository that may be in use. The result excludes the two
+/// false alarms that docs/reference/git-format.md describes.
+[[nodiscard]] Output run_fsck(const std::string& repository);
 /// Returns the errors reported by `git fsck --full --strict` and the libgit2 indexer, or an empty
 /// string. Both read every object in every pack. `git verify-pack` is not used because it would
 /// need one process per pack.

@@ -1,18 +1,7 @@
 #include "tests/support/history/repository.hh"
 
-#include <sys/wait.h>
-
-#include <algorithm>
-#include <filesystem>
-#include <memory>
-#include <sstream>
-#include <stdexcept>
-#include <utility>
-
 #include "protocol/permissions.hh"
 #include "store/history/reader/load_tree.hh"
-#include "tests/support/history/run_fsck.hh"
-#include "tests/support/shell.hh"
 
 namespace vxs::test {
 namespace {
@@ -44,24 +33,15 @@ StoreDump dump_tree(const store::Tree& tree) {
 
 }  // namespace
 
-GitOutcome git(const std::string& repository, const std::string& arguments) {
-  const std::string command = "git --git-dir='" + repository + "' " + arguments + " 2>&1";
-  auto [status, text] = support::run_in_shell(command);
-  return {.exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : -1, .out = std::move(text)};
-}
-
 std::string main_head(const std::string& repository) {
   const auto outcome = git(repository, "rev-parse --verify --quiet refs/heads/main");
-  return outcome.exit_code == 0 ? outcome.out.substr(0, outcome.out.find('\n')) : "";
+  return outcome.status == 0 ? outcome.text.substr(0, outcome.text.find('\n')) : "";
 }
 
 std::set<std::string> history_commits(const std::string& repository) {
-  const auto outcome = git(repository, "rev-list refs/heads/main");
-  if (outcome.exit_code != 0) throw std::runtime_error("git rev-list: " + outcome.out);
-  std::set<std::string> commits;
-  std::istringstream lines(outcome.out);
-  for (std::string line; std::getline(lines, line);) commits.insert(line);
-  return commits;
+  const auto commits =
+      history_test::lines(history_test::git_ok(repository, "rev-list refs/heads/main"));
+  return {commits.begin(), commits.end()};
 }
 
 std::string fsck(const std::string& repository) {
@@ -86,11 +66,11 @@ std::string compare_with_history(const std::string& repository, const StoreDump&
   }
   if (spot_check_path.empty()) return "";
   const bool is_directory =
-      git(repository, "cat-file -t main:" + spot_check_path.substr(1)).out.starts_with("tree");
+      git(repository, "cat-file -t main:" + spot_check_path.substr(1)).text.starts_with("tree");
   const std::string file = spot_check_path.substr(1) + (is_directory ? "/.value" : "");
   const auto git_show = git(repository, "show main:" + file);
-  if (git_show.exit_code != 0 || git_show.out != dump.at(spot_check_path).value + "\n") {
-    return "git show main:" + file + " printed " + quote_bytes(git_show.out);
+  if (git_show.status != 0 || git_show.text != dump.at(spot_check_path).value + "\n") {
+    return "git show main:" + file + " printed " + quote_bytes(git_show.text);
   }
   return "";
 }

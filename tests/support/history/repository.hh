@@ -4,18 +4,12 @@
 #include <set>
 #include <string>
 
+#include "tests/support/history/git_tool.hh"
 #include "tests/support/store_dump.hh"
 
 namespace vxs::test {
 
-struct GitOutcome {
-  int exit_code = -1;
-  std::string out;  // Combined stdout and stderr.
-};
-
-// Runs `git --git-dir=<repository> <arguments>` through a shell. The caller must quote the
-// arguments.
-GitOutcome git(const std::string& repository, const std::string& arguments);
+using history_test::git;
 
 // Returns the commit ID of `main`, or "" if there are no commits yet.
 std::string main_head(const std::string& repository);

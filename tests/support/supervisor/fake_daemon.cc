@@ -267,9 +267,6 @@ class FakeDaemon {
         Descriptor program(::open("/bin/false", O_PATH | O_CLOEXEC));
         return supervisor_->exec(std::move(program), {"false"}, std::chrono::seconds(packet.value));
       }
-      case Op::kArgsSize:
-        for (const auto& arg : supervisor::current_args()) value += arg.size();
-        return value;
       default:
         return packet.value;
     }

@@ -36,8 +36,7 @@ enum class Op : std::uint32_t {
   // Starts a live update and exits. The new binary is the fake daemon itself, which takes over
   // immediately (`value` 1), or a program that fails (0). No reply.
   kUpdate,
-  kArgsSize,  // Returns the total size of the command-line arguments in bytes.
-  kHangUp,    // Closes this connection from the daemon's side. No reply.
+  kHangUp,  // Closes this connection from the daemon's side. No reply.
   // Starts a hot swap and exits. The target does not exist (`value` 0), is a program that sleeps
   // (1), or makes the handover plan invalid (2). 3 is like 0, but also stages a file and stops
   // itself until SIGCONT. No reply.

@@ -14,18 +14,18 @@
 
 #include <algorithm>
 #include <array>
-#include <cerrno>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <sstream>
 #include <stdexcept>
-#include <thread>
 
 #include "daemon/process/signals.hh"
+#include "store/base/c_strings.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/crash_points.hh"
+#include "tests/support/daemon_ready.hh"
 #include "tests/support/helper_path.hh"
 #include "tests/support/processes.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -34,12 +34,6 @@ namespace vxs::supervisor_test {
 namespace {
 
 using std::chrono::steady_clock;
-
-std::string env(const char* name) {
-  const char* value = std::getenv(name);
-  if (value == nullptr) throw std::runtime_error(std::string(name) + " is not set");
-  return value;
-}
 
 using support::children_of;
 using support::contents;
@@ -72,9 +66,7 @@ using support::contents;
     const rlimit limit{*launch.fd_limit, *launch.fd_limit};
     ::setrlimit(RLIMIT_NOFILE, &limit);
   }
-  std::vector<char*> argv;
-  for (auto& arg : args) argv.push_back(arg.data());
-  argv.push_back(nullptr);
+  const std::vector<char*> argv = c_strings(args);
   ::execv(argv[0], argv.data());
   ::_exit(126);
 }
@@ -187,7 +179,7 @@ std::vector<std::string> supervisor_crash_points(bool serving) {
   using test::preserved::DocumentedCrashPoint;
   std::vector<std::string> names;
   for (const auto& point : test::preserved::parse_crash_point_list(
-           env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
+           support::required_env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
     const bool is_supervisor_point =
         point.phase >= DocumentedCrashPoint::Phase::kSupervisorServing &&
         point.phase != DocumentedCrashPoint::Phase::kChild &&
