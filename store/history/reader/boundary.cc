@@ -16,6 +16,9 @@
 namespace vxs::store::reader {
 namespace {
 
+/// An error of the clock that a hole hides is assumed to extend at most this far beyond the hole.
+constexpr std::int64_t kBriefErrorUs = 86'400 * kSecondUs;
+
 bool overlaps_query(const MissingRange& range, const ChainQuery& query) {
   // If the clock was set back within the range, its times do not bound it.
   if (range.start_us > range.end_us && (query.after_seq != 0 || query.up_to_seq)) {
@@ -225,18 +228,23 @@ Result<std::vector<MissingRange>> find_missing(const Repository& repository, con
         return part.oldest_seq() > query.after_seq &&
                (is_clock_behind || part.latest_time() >= query.since_us.value_or(0) / kSecondUs);
       }));
-  std::optional<std::vector<MisdatedRange>> misdated;
+  std::optional<TimePosition> start;
   for (const ObjectId& id : candidates) {
     const HistoryCommit commit = VXS_TRY(read_commit(repository, id));
     auto gap = VXS_TRY(find_gap_before(repository, commit));
     if (!gap) continue;
-    // A host often boots with a wrong clock after a power cut.
-    MissingRange corrected = *gap;
-    if (query.since_us) {
-      if (!misdated) misdated = VXS_TRY(find_misdated(repository, *query.since_us));
-      corrected.end_us = corrected_time(*misdated, commit.seq(), gap->end_us);
+    if (query.since_us && !start)
+      start = VXS_TRY(locate_time_quietly(repository, *query.since_us, *query.since_us - 1));
+    ChainQuery bounds = query;
+    const bool is_reversed = gap->start_us > gap->end_us;
+    if (start && (is_reversed || !start->is_ordered() || start->candidates.size() > 1)) {
+      // A host often boots with a wrong clock after a power cut, so compare positions, not dates.
+      const auto& starts = start->candidates;
+      if (!starts.empty() && commit.seq() <= std::ranges::min(starts, {}, &CommitHead::seq).seq)
+        continue;
+      bounds.since_us.reset();
     }
-    if (overlaps_query(corrected, query)) ranges.push_back(*std::move(gap));
+    if (overlaps_query(*gap, bounds)) ranges.push_back(*std::move(gap));
   }
   std::ranges::stable_sort(ranges, std::greater<>(), &MissingRange::last_seq);
   return ranges;
@@ -261,7 +269,9 @@ Result<void> report_misdated_removals(const Repository& repository, const TimePo
         next && range.start_us && next->seq < range.first_seq &&
         *range.start_us - next->time_us <= kBriefErrorUs &&
         std::max(next->time_us - found.time_us, range.end_us - *range.start_us) > kBriefErrorUs;
-    if (may_start_earlier || (boundary.seq <= found.seq && had_passed(boundary)))
+    const bool precedes_history = !range.start_us && is_set_back(range.end_us, position.time_us);
+    if (may_start_earlier || precedes_history ||
+        (boundary.seq <= found.seq && had_passed(boundary)))
       repository.report_gap(range);
     if (may_start_earlier && position.candidates.size() == 1 &&
         hides_step_back(repository, range, position.time_us)) {

@@ -6,6 +6,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdlib>
+#include <iterator>
 #include <ranges>
 #include <set>
 #include <utility>
@@ -19,12 +20,8 @@ namespace vxs::store::reader {
 namespace {
 
 constexpr std::size_t kMaxTimeCandidates = 8;
-/// Bounds the work for a history whose timestamps are random.
-constexpr int kMaxExaminedSteps = 4096;
-/// An explanation of a step is accepted if the error is this many times shorter than in the other.
-constexpr std::int64_t kDecisiveRatio = 4;
-/// A wrong clock is assumed to run for at most this long without a commit.
-constexpr std::int64_t kMaxIdleUs = 3000 * kSecondUs;
+/// How long a clock is assumed to run between a step and the adjacent commit.
+constexpr std::int64_t kStepMarginUs = 3600 * kSecondUs;
 /// Keeps the arithmetic on a forged timestamp from overflowing.
 constexpr std::int64_t kMaxTimestampUs = std::int64_t{1} << 59;
 
@@ -38,33 +35,29 @@ std::int64_t git_date_us(std::int64_t seconds) {
   return std::clamp<std::int64_t>(seconds, 0, kMaxTimestampUs / kSecondUs) * kSecondUs;
 }
 
+/// How well the pause between two commits fits a jump forward that cancels a step back.
+enum class Fit : std::uint8_t { kNone, kRough, kClose };
+
+Fit fit_of(std::int64_t pause_us, std::int64_t step_us) {
+  if (std::abs(pause_us - step_us) <= step_us / 8) return Fit::kClose;
+  return step_us < pause_us && pause_us <= 2 * step_us ? Fit::kRough : Fit::kNone;
+}
+
 /// The timestamps of consecutive commits, which are numbered from the oldest.
 class Timeline {
  public:
   using Position = std::ptrdiff_t;
-  enum class Extent : std::uint8_t { kAroundTime, kUpToHead };
 
-  explicit Timeline(const Repository& repository) : repository_(repository) {}
+  Timeline(const Repository& repository, std::int64_t from_us, std::int64_t to_us)
+      : repository_(repository), from_us_(from_us), to_us_(to_us) {}
 
-  /// Reads all commits that can affect the meaning of `time_us`, and finds the misdated ones.
-  Result<void> load(std::int64_t time_us, Extent extent) {
-    VXS_TRY(collect_parts(time_us));
-    if (extent == Extent::kAroundTime) drop_later_parts(time_us);
-    const std::int64_t earliest_step_us = read_times();
-    if (earliest_step_us < time_us && !is_complete()) {
-      // The jump that explains a step may be as old as the time to which the clock was set.
-      VXS_TRY(collect_parts(earliest_step_us));
-      read_times();
-    }
-    if (!has_steps_) return {};
-    while (explain_steps(false) || explain_steps(true)) {
-    }
-    return {};
-  }
-
-  [[nodiscard]] Result<TimePosition> locate(std::int64_t from_us, std::int64_t to_us) const {
-    TimePosition result{.time_us = from_us};
-    const std::vector<Position> found = find_candidates(from_us, to_us);
+  Result<TimePosition> locate() {
+    VXS_TRY(collect_parts(to_us_));
+    drop_later_parts(to_us_);
+    read_times();
+    find_passes();
+    TimePosition result{.time_us = from_us_};
+    const std::vector<Position> found = find_candidates();
     for (const Position position : found) {
       const CommitHead commit = VXS_TRY(read(position));
       if (std::ranges::count(result.candidates, commit.seq, &CommitHead::seq) == 0)
@@ -75,23 +68,10 @@ class Timeline {
     if (next < size()) result.next = VXS_TRY(read(next));
     result.has_later_before =
         std::any_of(times_.begin(), times_.begin() + next,
-                    [&](std::int64_t time_us) { return is_set_back(time_us, to_us); });
+                    [&](std::int64_t time_us) { return is_set_back(time_us, to_us_); });
     result.has_earlier_after = std::any_of(times_.begin() + next, times_.end(),
-                                           [&](std::int64_t time_us) { return time_us <= to_us; });
+                                           [&](std::int64_t time_us) { return time_us <= to_us_; });
     return result;
-  }
-
-  [[nodiscard]] Result<std::vector<MisdatedRange>> misdated() const {
-    std::vector<MisdatedRange> ranges;
-    for (Position before = -1; before < size(); before = newer(before)) {
-      const Position after = newer(before);
-      if (after == before + 1 || (before < 0 && after == size())) continue;
-      const CommitHead first = VXS_TRY(read(before + 1));
-      const CommitHead last = VXS_TRY(read(after - 1));
-      ranges.push_back({first.seq + (first.is_after_seq ? 1 : 0), last.seq,
-                        time(after < size() ? after : before)});
-    }
-    return ranges;
   }
 
  private:
@@ -100,27 +80,24 @@ class Timeline {
     CommitIdLookup id_of;
     [[nodiscard]] std::int64_t latest_us() const { return git_date_us(part.latest_time()); }
   };
-  /// The commits on both sides of a period in which the clock was wrong.
-  struct Excursion {
+  /// Two commits with no usable date between them. The ends of the timeline are -1 and size().
+  struct Pair {
     Position before = 0, after = 0;
+  };
+  struct Pass : Pair {
+    std::int64_t step_us = 0;  ///< The size of the step back since the previous pass.
   };
 
   [[nodiscard]] Position size() const { return std::ssize(times_); }
   [[nodiscard]] std::int64_t time(Position i) const { return times_[static_cast<std::size_t>(i)]; }
-  [[nodiscard]] bool is_misdated(Position i) const {
-    return misdated_[static_cast<std::size_t>(i)] != 0;
+  /// Returns the distance between the two dates, or 0 at an end of the timeline.
+  [[nodiscard]] std::int64_t length(Pair pair) const {
+    if (pair.before < 0 || pair.after == size()) return 0;
+    return std::abs(time(pair.after) - time(pair.before));
   }
-  [[nodiscard]] bool is_complete() const { return parts_.back().part.parent().is_null(); }
-  /// These two skip misdated commits, and return -1 or size() at the ends.
-  [[nodiscard]] Position older(Position i) const {
-    while (--i >= 0 && is_misdated(i)) {
-    }
-    return i;
-  }
-  [[nodiscard]] Position newer(Position i) const {
-    while (++i < size() && is_misdated(i)) {
-    }
-    return i;
+  /// Returns true if the requested time is the date of commit `i`, as if copied from a log.
+  [[nodiscard]] bool is_named(Position i) const {
+    return i < size() && from_us_ <= time(i) && time(i) <= std::max(from_us_, to_us_);
   }
 
   [[nodiscard]] Result<CommitHead> read(Position position) const {
@@ -132,7 +109,6 @@ class Timeline {
 
   /// Collects the parts back to one that ends before `time_us`, with a clock that was not behind.
   Result<void> collect_parts(std::int64_t time_us) {
-    parts_.clear();
     // The commit that replaces a damaged head does not know the latest time before it.
     Seq needed = ~Seq{0};
     const auto holes = VXS_TRY(repository_.refs(epoch_ref_prefix(kMainBranch)));
@@ -173,14 +149,10 @@ class Timeline {
     return commits;
   }
 
-  /// Returns the earliest time to which the clock was set back, apart from an unset clock.
-  std::int64_t read_times() {
+  void read_times() {
     std::size_t count = 0;
     for (const Source& source : parts_) count += source.part.size();
-    times_.clear();
     times_.reserve(count);
-    misdated_.assign(count, 0);
-    std::int64_t earliest_step_us = kMaxTimestampUs;
     IndexPart::Stamp parent;
     for (const Source& source : parts_ | std::views::reverse) {
       const std::vector<IndexPart::Stamp> stamps = source.part.stamps();
@@ -192,161 +164,119 @@ class Timeline {
           if (!bookkeeping) bookkeeping = find_bookkeeping(source.part);
           if (stamps[i].seq == parent.seq || bookkeeping->contains(i)) time_us = parent.time_us;
         }
-        const bool is_step = is_set_back(parent.time_us, time_us);
-        has_steps_ |= is_step;
-        if (is_unset_clock(time_us, latest_us_)) {
-          misdated_[times_.size()] = 1;
-        } else if (is_step) {
-          earliest_step_us = std::min(earliest_step_us, time_us);
-        }
         times_.push_back(time_us);
         parent = {stamps[i].seq, time_us};
       }
     }
-    return earliest_step_us;
   }
 
-  /// A jump may be a little smaller than its step, if another error overlaps them.
-  [[nodiscard]] bool is_jump(Position from, Position to, std::int64_t step_us) const {
-    return time(to) - time(from) >= step_us - step_us / 10;
-  }
-
-  /// Explains the step from `high` to `low` as the correction of a clock that was ahead. `before`
-  /// is -1 if it would have been ahead from the start of the history.
-  [[nodiscard]] std::optional<Excursion> find_ahead(Position high, Position low) const {
-    for (Position i = high; i >= 0 && time(i) > time(low); i = older(i)) {
-      const Position before = older(i);
-      if (before < 0 ? is_complete() : is_jump(before, i, time(high) - time(low)))
-        return Excursion{before, low};
+  void find_passes() {
+    const bool skips_unset = !is_unset_clock(to_us_, latest_us_);
+    std::int64_t step_us = 0;
+    for (Position before = -1, after = 0; after <= size(); ++after) {
+      const bool is_end = after == size();
+      if (!is_end && skips_unset && is_unset_clock(time(after), latest_us_)) continue;
+      const Pair pair{std::exchange(before, after), after};
+      if (pair.before >= 0 && !is_end && is_set_back(time(pair.before), time(after)))
+        steps_.push_back(pair);
+      const bool was_later = pair.before >= 0 && time(pair.before) > to_us_;
+      const bool is_later = is_end || time(after) > to_us_;
+      if (was_later && !is_later) step_us = length(pair);
+      if (!was_later && is_later) add_pass({pair, step_us});
     }
-    return std::nullopt;
   }
 
-  /// Explains the step as an error that a later jump corrected.
-  [[nodiscard]] std::optional<Excursion> find_behind(Position high, Position low) const {
-    for (Position i = low; newer(i) < size() && time(i) < time(high); i = newer(i)) {
-      if (is_jump(i, newer(i), time(high) - time(low))) return Excursion{high, newer(i)};
-    }
-    return std::nullopt;
-  }
-
-  /// An idle period looks like a jump, so both explanations may fit. The shorter error is chosen.
-  std::optional<Excursion> explain_step(Position high, Position low, bool may_choose) {
-    const auto ahead = find_ahead(high, low);
-    const auto behind = find_behind(high, low);
-    if (!ahead || !behind) return ahead ? ahead : behind;
-    if (ahead->before < 0) {
-      // The jump may have expired, so only the periods that the misdated commits span are known.
-      const bool is_only_ahead_brief = time(high) - time(newer(-1)) <= kBriefErrorUs &&
-                                       time(older(behind->after)) - time(low) > kBriefErrorUs;
-      return is_only_ahead_brief ? ahead : behind;
-    }
-    if (!may_choose) return std::nullopt;
-    const std::int64_t ahead_us = std::abs(time(low) - time(ahead->before));
-    const std::int64_t behind_us = std::abs(time(behind->after) - time(high));
-    if (std::max(ahead_us, behind_us) <= kDecisiveRatio * std::min(ahead_us, behind_us))
-      doubts_.emplace_back(time(ahead->before), time(behind->after));
-    return ahead_us <= behind_us ? ahead : behind;
-  }
-
-  /// Returns true if it has found more misdated commits.
-  bool explain_steps(bool may_choose) {
-    bool has_found = false;
-    for (Position low = older(size()); low > 0; low = older(low)) {
-      const Position high = older(low);
-      if (high < 0 || !is_set_back(time(high), time(low))) continue;
-      if (++examined_steps_ > kMaxExaminedSteps) return false;
-      if (const auto found = explain_step(high, low, may_choose)) {
-        std::fill(misdated_.begin() + (found->before + 1), misdated_.begin() + found->after, 1);
-        has_found = true;
+  /// Applies rule 2. A step and its jump cancel like brackets, so errors may overlap.
+  void add_pass(Pass pass) {
+    for (; !passes_.empty(); passes_.pop_back()) {
+      const Pass& previous = passes_.back();
+      // After a routine adjustment, the newer pass simply replaces the previous one.
+      if (pass.step_us > kClockToleranceUs) {
+        const Fit ahead = fit_of(length(previous), pass.step_us);
+        const Fit behind = fit_of(length(pass), pass.step_us);
+        if (ahead == behind) break;
+        const Pair jump = ahead > behind ? previous : pass;
+        if (!skips_time(jump, pass.step_us)) unlikely_.push_back(jump.before);
+        if (behind > ahead) return;
       }
+      pass.step_us = previous.step_us;
     }
-    return has_found;
+    passes_.push_back(pass);
   }
 
-  /// Returns, newest first, the last commit up to `time_us` from each period in which a clock that
-  /// is not known to be wrong passed that time.
-  [[nodiscard]] std::vector<Position> find_passes(std::int64_t time_us) const {
-    std::vector<Position> found;
-    bool is_new_period = true;
-    for (Position after = size(), i = older(after); i >= 0; after = std::exchange(i, older(i))) {
-      const bool is_last = after == size();
-      is_new_period |= !is_last && is_set_back(time(i), time(after));
-      if (is_new_period && time(i) <= time_us && (is_last || time(after) > time_us)) {
-        found.push_back(i);
-        is_new_period = false;
+  /// Returns true if the clock did not show the requested time during `jump`. The clock ran for the
+  /// part of the pause that the step does not account for, which may be at either end.
+  [[nodiscard]] bool skips_time(Pair jump, std::int64_t step_us) const {
+    const std::int64_t idle_us = std::abs(length(jump) - step_us);
+    return fit_of(length(jump), step_us) == Fit::kClose &&
+           from_us_ - time(jump.before) >= idle_us && time(jump.after) - to_us_ >= idle_us;
+  }
+
+  /// Applies rule 3. Returns the candidates that `pass` stands for, the most likely first.
+  [[nodiscard]] std::vector<Position> candidates_of(Pair pass) const {
+    std::vector<Position> found{pass.before};
+    if (is_named(pass.before)) return found;
+    const auto add = [&](Position i, bool is_likely) {
+      if (found.size() < kMaxTimeCandidates)
+        found.insert(is_likely ? found.begin() : found.end(), i);
+    };
+    const bool has_unset_dates = pass.after > pass.before + 1;
+    if (has_unset_dates) add(pass.after - 1, is_named(pass.after));
+
+    const std::int64_t start_us = time(pass.before);
+    const std::int64_t end_us = pass.after < size() ? time(pass.after) : to_us_;
+    for (const Pair step : steps_) {
+      // The error exceeds the visible step by the idle time within it, so allow for twice the size.
+      const std::int64_t error_us = 2 * length(step);
+      const bool may_be_jump = end_us - start_us >= length(step) / 2;
+      const auto is_affected = [&](std::int64_t step_distance_us, std::int64_t pass_distance_us) {
+        return 0 <= step_distance_us && step_distance_us < pass_distance_us &&
+               pass_distance_us < error_us && (may_be_jump || step_distance_us <= kStepMarginUs);
+      };
+      if (step.before >= pass.after) {  // The clock may have been ahead from the pass to the step.
+        if (is_affected(time(step.after) - to_us_, end_us - to_us_))
+          add(step.after - 1, is_named(step.after));
+      } else if (is_affected(to_us_ - time(step.before), to_us_ - start_us)) {  // Or behind.
+        const bool is_jump = fit_of(length(pass), length(step)) == Fit::kClose;
+        if (is_jump && is_named(step.before)) return {step.before};
+        add(step.before, is_jump && !is_named(pass.after));
       }
     }
     return found;
   }
 
-  /// Returns how long the clock may have been wrong before the misdated commit `i`. The whole error
-  /// lies between the neighbouring commits that are dated correctly.
-  [[nodiscard]] std::int64_t max_lead_us(Position i) const {
-    const Position before = older(i), after = newer(i);
-    if (before < 0 || after == size() || time(after) < time(before)) return kMaxIdleUs;
-    return std::min(time(after) - time(before) + kClockToleranceUs, kMaxIdleUs);
-  }
-
-  /// Returns, newest first, the commits that were the head when a wrong clock showed `time_us`.
-  [[nodiscard]] std::vector<Position> find_false_passes(std::int64_t time_us) const {
-    const bool is_doubtful = std::ranges::any_of(doubts_, [&](const auto& period) {
-      return period.first <= time_us && time_us < period.second;
-    });
+  [[nodiscard]] std::vector<Position> find_candidates() const {
     std::vector<Position> found;
-    for (Position i = size() - 1; i >= 0; --i) {
-      if (time(i) > time_us) continue;
-      const bool passes = i + 1 < size() && time(i + 1) > time_us;
-      // The clock was already running before the first commit that shows its error.
-      if (passes && is_misdated(i + 1) && time(i + 1) - time_us <= max_lead_us(i + 1)) {
-        found.push_back(i);
-        continue;
-      }
-      if (!is_doubtful && !is_misdated(i)) continue;
-      const bool ends_error = is_misdated(i) && (i + 1 == size() || !is_misdated(i + 1));
-      // A clock can also jump from one wrong time to another.
-      const bool is_near = time_us - time(i) <= kClockToleranceUs;
-      const bool is_within = passes && !ends_error && time(i + 1) - time(i) <= kMaxIdleUs;
-      if (is_within || (passes && is_doubtful) || (is_near && (passes || ends_error)))
-        found.push_back(i);
+    for (const Pass& pass : passes_ | std::views::reverse | std::views::take(kMaxTimeCandidates)) {
+      if (pass.before >= 0) std::ranges::copy(candidates_of(pass), std::back_inserter(found));
     }
-    return found;
-  }
-
-  [[nodiscard]] std::vector<Position> find_candidates(std::int64_t from_us,
-                                                      std::int64_t to_us) const {
-    std::vector<Position> found = find_passes(to_us);
-    std::vector<Position> others = find_false_passes(to_us);
-    if (found.empty()) return others;
-    const Position best = found.front();
-    const Position after = newer(best);
+    if (found.empty()) {  // The time is probably older than the history.
+      found = unlikely_;
+      if (!found.empty() && !is_named(found.front())) found.push_back(0);
+      return found;
+    }
     const std::int64_t now_us =
         std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
-    const bool is_future = is_set_back(to_us, now_us);
-    found.insert(found.end(), others.begin(), others.end());
-    // The head matches every later time, which is weaker evidence than a timestamp.
-    if (after == size() && found.size() > 1 && (is_future || older(found[1]) < 0))
-      std::swap(found[0], found[1]);
-    if (time(best) >= from_us) return found;  // The time names that commit.
-    if (after > best + 1) {
-      // Misdated commits follow. They precede a range that starts with the next timestamp.
-      const bool names_next = after < size() && time(after) == from_us;
-      found.insert(names_next ? found.begin() : found.end(), after - 1);
-    } else if (after < size() && !is_future && is_set_back(time(after), now_us)) {
-      found.push_back(size() - 1);  // No commit shows the correction yet.
+    const Position head = size() - 1, best = found.front();
+    if (is_set_back(to_us_, now_us)) {
+      // The head matches every future time, which is weaker evidence than a timestamp.
+      if (best == head) std::ranges::rotate(found, found.begin() + 1);
+    } else if (best < head && !is_named(best) &&
+               is_set_back(std::min(time(best + 1), time(head)), now_us)) {
+      found.push_back(head);  // No commit shows the step back yet.
     }
+    found.insert(found.end(), unlikely_.begin(), unlikely_.end());
     return found;
   }
 
   const Repository& repository_;
+  std::int64_t from_us_, to_us_;
   std::vector<Source> parts_;  // Newest first.
   std::vector<std::int64_t> times_;
-  std::vector<std::uint8_t> misdated_;
-  /// The periods for which a rejected explanation is about as likely as the chosen one.
-  std::vector<std::pair<std::int64_t, std::int64_t>> doubts_;
   std::int64_t latest_us_ = 0;
-  bool has_steps_ = false;
-  int examined_steps_ = 0;
+  std::vector<Pair> steps_;
+  std::vector<Pass> passes_;        // Oldest first, without jumps.
+  std::vector<Position> unlikely_;  // The commits before the jumps that remain candidates.
 };
 
 }  // namespace
@@ -361,34 +291,25 @@ std::string TimePosition::describe_ambiguity() const {
   return text;
 }
 
+Result<TimePosition> locate_time_quietly(const Repository& repository, std::int64_t from_us,
+                                         std::int64_t to_us) {
+  return Timeline(repository, from_us, to_us).locate();
+}
+
 Result<TimePosition> locate_time(const Repository& repository, std::int64_t from_us,
                                  std::int64_t to_us) {
-  Timeline timeline(repository);
-  VXS_TRY(timeline.load(to_us, Timeline::Extent::kAroundTime));
-  auto position = timeline.locate(from_us, to_us);
+  auto position = locate_time_quietly(repository, from_us, to_us);
   if (position && position->candidates.size() > 1) VXS_TRY(repository.report_ambiguity(*position));
   return position;
-}
-
-Result<std::vector<MisdatedRange>> find_misdated(const Repository& repository,
-                                                 std::int64_t since_us) {
-  Timeline timeline(repository);
-  VXS_TRY(timeline.load(since_us, Timeline::Extent::kUpToHead));
-  return timeline.misdated();
-}
-
-std::int64_t corrected_time(const std::vector<MisdatedRange>& ranges, Seq seq,
-                            std::int64_t time_us) {
-  const auto range = std::ranges::lower_bound(ranges, seq, {}, &MisdatedRange::last_seq);
-  return range != ranges.end() && range->first_seq <= seq ? range->time_us : time_us;
 }
 
 Result<std::int64_t> time_reached(const Repository& repository, CommitHead commit) {
   const std::int64_t committed_us = git_date_us(commit.committer_time);
   if (is_unset_clock(commit.time_us, committed_us)) return committed_us;
   std::int64_t time_us = commit.time_us;
+  constexpr int kMaxSkipped = 4096;  // Forged commits can form a cycle.
   // No backdated commit has an ancestor that is dated after its committer date.
-  for (int i = 0; i < kMaxExaminedSteps && commit.is_after_seq && !commit.is_boundary &&
+  for (int i = 0; i < kMaxSkipped && commit.is_after_seq && !commit.is_boundary &&
                   !commit.first_parent.is_null();
        ++i) {
     commit = VXS_TRY(read_commit_head(repository, commit.first_parent));

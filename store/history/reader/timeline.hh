@@ -1,9 +1,16 @@
 // Maps times to positions on `main` (docs/reference/revisions.md, "Clock errors").
 //
-// The order of commits is certain, but their timestamps are not. A brief error of the clock leaves
-// a step back, and a matching jump forward before or after it. The commits between the two are
-// *misdated*: they were made at unknown times between their neighbours. Times are microseconds
-// since 1970.
+// The order of commits is certain, but their dates are not. A *step* is a pair of consecutive
+// commits whose dates go back, and a *pass* is a pair whose dates go forward over the requested
+// time. The dates of an unset clock are skipped. No date is ever corrected.
+//
+// 1. The first commit of each pass is a candidate. The newest is the most likely.
+// 2. There is a step between any two passes. If only one of them is about as long as that step, it
+//    is a jump of the clock. Otherwise one wrong date could make years ambiguous.
+// 3. If a step has a date within a pass, the dates around the time are out of order, and the commit
+//    before the step is a candidate too. The size of the step limits the times that it affects.
+//
+// Times are microseconds since 1970.
 #pragma once
 
 #include <cstdint>
@@ -16,9 +23,6 @@
 #include "store/history/reader/repository.hh"
 
 namespace vxs::store::reader {
-
-/// A clock that stays wrong for longer than this is believed.
-inline constexpr std::int64_t kBriefErrorUs = 86'400'000'000;
 
 struct TimePosition {
   std::int64_t time_us = 0;  ///< The requested time.
@@ -45,17 +49,9 @@ struct TimePosition {
 [[nodiscard]] Result<TimePosition> locate_time(const Repository& repository, std::int64_t from_us,
                                                std::int64_t to_us);
 
-/// Consecutive misdated commits.
-struct MisdatedRange {
-  Seq first_seq = 0, last_seq = 0;
-  std::int64_t time_us = 0;  ///< The time of an adjacent commit that is not misdated.
-};
-/// Returns the ranges in order. Those before `since_us` may be missing. Errors: kNotFound, kIo.
-[[nodiscard]] Result<std::vector<MisdatedRange>> find_misdated(const Repository& repository,
-                                                               std::int64_t since_us);
-/// Returns the time of the range that contains `seq`, or `time_us` if there is none.
-[[nodiscard]] std::int64_t corrected_time(const std::vector<MisdatedRange>& ranges, Seq seq,
-                                          std::int64_t time_us);
+/// Like locate_time(), but does not report an ambiguity.
+[[nodiscard]] Result<TimePosition> locate_time_quietly(const Repository& repository,
+                                                       std::int64_t from_us, std::int64_t to_us);
 
 /// Returns the time that the history had reached with `commit`. That is later than its timestamp if
 /// 0.3.0 backdated it for an over-quota guest, or if the clock had lost its setting. Errors: kIo.

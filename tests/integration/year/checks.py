@@ -16,6 +16,10 @@ def timestamp(time):
     return f"{datetime.datetime(1970, 1, 1) + datetime.timedelta(microseconds=time):%Y-%m-%dT%H:%M:%S.%fZ}"
 
 
+def parse_timestamp(text):
+    return round(datetime.datetime.fromisoformat(text).timestamp() * 1e6)
+
+
 def find_changes(repository):
     """Returns the commit of each recorded value, according to Git. A boundary is only a tree."""
     log = run("git", "--git-dir", repository, "log", "--all", "--min-parents=1", "-z", "--grep=change-",
@@ -72,8 +76,22 @@ class Checks:
         if change.commit and change.old_value and not (previous.is_misdated or change.is_misdated):
             self._read(change, timestamp(change.sent), change.old_value, not previous.commit, may_be_ambiguous)
 
+    def clock_error(self):
+        """Reads the changes around the latest error of the clock, by their dates and their true times."""
+        *_, changes = self.record.clock_errors()
+        for change in changes:
+            self.queries(change)
+            if change.is_misdated and all(each.commit for each in changes):
+                self._read(change, timestamp(change.time), change.value, False, True)
+
+    def _check_ambiguity(self, result, *revisions):
+        affected = [each for each in revisions if each.endswith("Z") and self.record.is_affected(parse_timestamp(each))]
+        assert result.stderr.count("is ambiguous") <= len(affected), \
+            f"no clock error explains the ambiguity of {revisions}: {result.stderr}"
+
     def _read(self, change, revision, expected, may_be_missing, may_be_ambiguous):
         result = self.host.vxs("read", change.path, "--at", revision, check=False)
+        self._check_ambiguity(result, revision)
         assert (result.stdout == expected + "\n" or (may_be_missing and NAMES_GAP.search(result.stderr))
                 or (may_be_ambiguous and "ambiguous" in result.stderr)), \
             f"wrong answer at {revision}: expected {expected}, got {result.stdout + result.stderr!r} for {change}"
@@ -89,6 +107,7 @@ class Checks:
 
     def _log(self, since, until, changes, may_be_ambiguous):
         result = self.host.vxs("log", "--since", since, "--until", until, check=False)
+        self._check_ambiguity(result, since, until)
         if may_be_ambiguous and "ambiguous" in result.stderr:
             return
         wrong = set(re.findall(rf"({VALUE})$", result.stdout, re.MULTILINE))

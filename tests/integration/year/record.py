@@ -1,6 +1,8 @@
 """The test's own record of a host's changes, and the rule that protects them. It never reads the history."""
 
 import dataclasses
+import itertools
+import math
 
 from simulated_host import DAY, HOUR, MIB
 
@@ -74,6 +76,29 @@ class Record:
                 if each.commit and self.max_age
                 and now - max(each.time, each.delayed_until) > self.max_age + EPOCH_SPAN
                 and all(abs(each.time - pin.time) > EPOCH_SPAN for pin in self.pins.values())]
+
+    def clock_errors(self):
+        """Yields the changes of each error of the clock, with one more on either side."""
+        for is_misdated, run in itertools.groupby(enumerate(self.changes), lambda each: each[1].is_misdated):
+            if is_misdated:
+                indices = [index for index, _ in run]
+                yield self.changes[indices[0] - 1:indices[-1] + 2]
+
+    def is_affected(self, time):
+        """Returns whether an error of the clock affects the pause between the changes around `time`."""
+        dated = [each for each in self.changes if each.commit and not each.is_misdated]
+        start = max((each.answered for each in dated if each.answered <= time), default=-math.inf)
+        end = min((each.sent for each in dated if each.sent >= time), default=math.inf)
+        for changes in self.clock_errors():
+            first, last, error = changes[0].answered, changes[-1].sent, changes[1].answered - changes[1].time
+            duration = last - first
+            periods = [(first, last), (first + error - duration, last + error + duration)]
+            # The times that the clock skipped count only if its jump cannot be told from a pause.
+            if abs(error) / 2 <= end - start < math.inf or not all(each.commit for each in changes):
+                periods.append((first + min(error, 0), last + max(error, 0)))
+            if any(start < to and since < end for since, to in periods):
+                return True
+        return False
 
     def may_be_ambiguous(self, change):
         """Returns whether the clock was wrong at `change`, or was later set back to before it."""

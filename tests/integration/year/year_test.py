@@ -267,9 +267,9 @@ class Year:
         self.random.choice([self.crash, self.settle])()
         self.work(2, 5 * HOUR)
         self.set_clock_error(0, at_boot=self.random.random() < 0.3)
-        change = self.change()
+        self.change()
         self.work(2, HOUR)
-        self.audit(lambda: self.checks.queries(change))
+        self.audit(self.checks.clock_error)
 
     @event
     def clock_ahead(self):

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <iterator>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -13,7 +15,6 @@
 #include "store/base/time_text.hh"
 #include "store/history/format/clock.hh"
 #include "store/history/reader/commit_chain.hh"
-#include "store/history/reader/timeline.hh"
 #include "tools/vxs/context/missing.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
@@ -70,9 +71,16 @@ Result<std::deque<ActivityPart>> parts_in_range(const reader::Repository& reposi
 }
 
 /// Divides the range of `filter` into equal intervals. A bound that is not a time is replaced by
-/// the time of the first or last commit.
-std::vector<ActivityInterval> make_intervals(const reader::LogFilter& filter, std::int64_t first_us,
-                                             std::int64_t last_us, std::uint64_t count) {
+/// the date at that end of `stamps`, which skips an unset clock if possible.
+std::vector<ActivityInterval> make_intervals(const reader::LogFilter& filter,
+                                             std::span<const store::IndexPart::Stamp> stamps,
+                                             std::uint64_t count) {
+  const auto is_set = [](const auto& stamp) { return stamp.time_us >= store::kEarliestSetClockUs; };
+  if (std::ranges::any_of(stamps, is_set)) {
+    while (!is_set(stamps.front())) stamps = stamps.subspan(1);
+    while (!is_set(stamps.back())) stamps = stamps.first(stamps.size() - 1);
+  }
+  const auto [first_us, last_us] = std::minmax(stamps.back().time_us, stamps.front().time_us);
   const std::int64_t from = filter.since_us.value_or(first_us);
   const std::int64_t to = std::max(from, filter.until_us.value_or(last_us));
   const std::int64_t width = (to - from) / static_cast<std::int64_t>(count) + 1;
@@ -83,44 +91,23 @@ std::vector<ActivityInterval> make_intervals(const reader::LogFilter& filter, st
   return intervals;
 }
 
-void count_stamps(const std::vector<store::IndexPart::Stamp>& stamps,
-                  std::vector<ActivityInterval>& intervals) {
-  const std::int64_t from = intervals.front().start_us;
+/// Counts commits, given newest first. One that is dated outside all intervals counts with the
+/// commit after it, whose interval is `current`. Returns the interval of the oldest commit.
+std::size_t count_stamps(const std::vector<store::IndexPart::Stamp>& stamps,
+                         std::vector<ActivityInterval>& intervals, std::size_t current) {
+  const std::int64_t from = intervals.front().start_us, end = intervals.back().end_us;
   const std::int64_t width = intervals.front().end_us - from;
-  ActivityInterval* interval = &intervals.back();
   for (const auto [seq, time_us] : stamps) {
-    if (time_us < interval->start_us || time_us >= interval->end_us) {
-      const std::int64_t offset = std::clamp(time_us, from, intervals.back().end_us - 1) - from;
-      interval = &intervals[static_cast<std::size_t>(offset / width)];
-    }
-    ++interval->commits;
-    interval->first_seq = std::min(interval->first_seq, seq);
-    interval->last_seq = std::max(interval->last_seq, seq);
+    const bool has_moved =
+        time_us < intervals[current].start_us || time_us >= intervals[current].end_us;
+    if (has_moved && from <= time_us && time_us < end)
+      current = static_cast<std::size_t>((time_us - from) / width);
+    ActivityInterval& interval = intervals[current];
+    ++interval.commits;
+    interval.first_seq = std::min(interval.first_seq, seq);
+    interval.last_seq = std::max(interval.last_seq, seq);
   }
-}
-
-/// Counts commits, given newest first, whose timestamps may be out of order. A misdated commit
-/// counts at the time of its neighbour.
-Result<std::vector<ActivityInterval>> count_unordered(const reader::Repository& repository,
-                                                      const reader::LogFilter& filter,
-                                                      std::vector<store::IndexPart::Stamp> stamps,
-                                                      std::uint64_t count) {
-  constexpr auto kTime = &store::IndexPart::Stamp::time_us;
-  const auto misdated =
-      VXS_TRY(reader::find_misdated(repository, std::ranges::min(stamps, {}, kTime).time_us));
-  for (auto& [seq, time_us] : stamps) time_us = reader::corrected_time(misdated, seq, time_us);
-  const auto [first, last] = std::ranges::minmax(stamps, {}, kTime);
-  auto intervals = make_intervals(filter, first.time_us, last.time_us, count);
-  count_stamps(stamps, intervals);
-  return intervals;
-}
-
-/// Returns true if the timestamps are plausible, in order, and not after `newer_us`.
-bool are_ordered(const std::vector<store::IndexPart::Stamp>& stamps, std::int64_t newer_us) {
-  return std::ranges::all_of(stamps, [&](const store::IndexPart::Stamp& stamp) {
-    return stamp.time_us >= store::kEarliestSetClockUs &&
-           stamp.time_us <= std::exchange(newer_us, stamp.time_us);
-  });
+  return current;
 }
 
 /// Counts all commits in the range of `filter`. The result is empty if there are none.
@@ -129,26 +116,22 @@ Result<std::vector<ActivityInterval>> count_range(const reader::Repository& repo
                                                   std::uint64_t count) {
   const auto parts = VXS_TRY(parts_in_range(repository, filter));
   if (parts.empty()) return {};
-  auto intervals = make_intervals(filter, parts.back().stamps(filter).back().time_us,
-                                  parts.front().stamps(filter).front().time_us, count);
-  std::int64_t newer_us = INT64_MAX;
-  const auto count_if_ordered = [&](const ActivityPart& part) {
-    const auto stamps = part.stamps(filter);
-    if (!are_ordered(stamps, newer_us)) return false;
-    if (!stamps.empty()) newer_us = stamps.back().time_us;
-    count_stamps(stamps, intervals);
-    return true;
+  // The range depends only on the parts at each end, up to one in which the clock was set.
+  std::vector<store::IndexPart::Stamp> ends;
+  const auto is_set = [](const ActivityPart& each) {
+    return each.part.newest_us() >= store::kEarliestSetClockUs;
   };
-  if (std::ranges::all_of(parts, count_if_ordered)) return intervals;
-  std::size_t total = 0;
-  for (const ActivityPart& part : parts) total += part.part.size();
-  std::vector<store::IndexPart::Stamp> all;
-  all.reserve(total);
-  for (const ActivityPart& part : parts) {
-    const auto stamps = part.stamps(filter);
-    all.insert(all.end(), stamps.begin(), stamps.end());
+  const auto newest_set = std::ranges::find_if(parts, is_set);
+  const auto after_oldest_set = std::find_if(parts.rbegin(), parts.rend(), is_set).base();
+  for (auto each = parts.begin(); each != parts.end(); ++each) {
+    if (each <= newest_set || each + 1 >= after_oldest_set)
+      std::ranges::copy(each->stamps(filter), std::back_inserter(ends));
   }
-  return count_unordered(repository, filter, std::move(all), count);
+  auto intervals = make_intervals(filter, ends, count);
+  std::size_t current = intervals.size() - 1;
+  for (const ActivityPart& part : parts)
+    current = count_stamps(part.stamps(filter), intervals, current);
+  return intervals;
 }
 
 /// Counts the commits that have a selected change. The result is empty if there are none.
@@ -167,11 +150,8 @@ Result<std::vector<ActivityInterval>> count_selected(const reader::Repository& r
   }));
   VXS_TRY(matches);
   if (stamps.empty()) return {};
-  if (!are_ordered(stamps, INT64_MAX))
-    return count_unordered(repository, selection.filter(), std::move(stamps), count);
-  auto intervals =
-      make_intervals(selection.filter(), stamps.back().time_us, stamps.front().time_us, count);
-  count_stamps(stamps, intervals);
+  auto intervals = make_intervals(selection.filter(), stamps, count);
+  count_stamps(stamps, intervals, intervals.size() - 1);
   return intervals;
 }
 

@@ -19,9 +19,9 @@
 #include "store/history/format/meta_file.hh"
 #include "store/history/format/report_marks.hh"
 #include "store/history/reader/boundary.hh"
+#include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/requests.hh"
-#include "store/history/reader/timeline.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/vm.hh"
 #include "store/xen/paths.hh"
@@ -61,6 +61,21 @@ std::string shortened(std::string value) {
   return value;
 }
 
+/// Returns the earliest date of the records from `first` to `head`, apart from an unset clock's.
+Result<std::int64_t> earliest_date_since(const reader::Repository& repository,
+                                         const store::ObjectId& head, const Stamp& first) {
+  std::int64_t earliest_us = first.time_us;
+  const auto visit = [&](const store::IndexPart& part, std::size_t, const reader::CommitIdLookup&) {
+    for (const auto [seq, time_us] : part.stamps()) {
+      if (seq > first.seq && time_us >= store::kEarliestSetClockUs)
+        earliest_us = std::min(earliest_us, time_us);
+    }
+    return part.oldest_seq() > first.seq;
+  };
+  VXS_TRY(reader::walk_index_parts(repository, head, visit));
+  return earliest_us;
+}
+
 class InstanceReader {
  public:
   InstanceReader(const reader::Repository& repository, const InstanceLocation& location)
@@ -89,9 +104,8 @@ class InstanceReader {
       const Stamp& last = history_.records.back().stamp;
       if (!is_finished_ && !location_.end_commit && store::is_set_back(last.time_us, now_us)) {
         // The clock was ahead. Count the time since its correction, or a wait would never end.
-        const auto misdated = VXS_TRY(reader::find_misdated(repository_, now_us));
-        history_.until_us +=
-            last.time_us - reader::corrected_time(misdated, last.seq, last.time_us);
+        const std::int64_t corrected_us = VXS_TRY(earliest_date_since(repository_, newest, last));
+        history_.until_us += last.time_us - corrected_us;
       }
       history_.until_us = std::max(history_.until_us, last.time_us);
     }

@@ -143,6 +143,33 @@ TEST_F(TimelineTest, Bug_BriefErrorMakesOnlyABriefPeriodAmbiguous) {
   EXPECT_EQ(candidates(30 + kHour), (Seqs{7, 2}));
 }
 
+TEST_F(TimelineTest, Bug_QuietNightIsNotAJumpOfTheClock) {
+  write_history({0, 1800, 3600, 5400, 2400, 12 * kHour});
+  EXPECT_EQ(candidates(4000), (Seqs{5, 3}));
+  EXPECT_EQ(candidates(6000), (Seqs{5, 4}));
+  EXPECT_EQ(candidates(3 * kHour), Seqs{5});
+  write_history({-12 * kHour, 3600, 600, 2400, 4200});
+  EXPECT_EQ(candidates(-3 * kHour), Seqs{1});
+  EXPECT_EQ(candidates(0), (Seqs{1, 2}));
+  EXPECT_EQ(candidates(1000), (Seqs{3, 1}));
+}
+
+TEST_F(TimelineTest, PausesThatBothFitAStepAreAmbiguous) {
+  write_history({0, 20 + kHour, 40, 60 + kHour});
+  EXPECT_EQ(candidates(1800), (Seqs{3, 1}));
+}
+
+TEST_F(TimelineTest, ErrorInTwoStagesIsAmbiguous) {
+  write_history({0, 20 + kYear, 40 + 2 * kYear, 60, 80});
+  EXPECT_EQ(candidates(30), (Seqs{1, 3}));
+  EXPECT_EQ(candidates(70).front(), 4U);
+}
+
+TEST_F(TimelineTest, ClockThatWasBehindDoesNotExtendTheHistory) {
+  write_history({0, 20 - kYear, 40});
+  EXPECT_EQ(candidates(-kHour), Seqs{});
+}
+
 TEST_F(TimelineTest, RepeatedPeriodIsAmbiguousUnlessTheStepIsSmall) {
   write_history({0, 20, 40, 60, 80, 25, 45, 65, 85});
   EXPECT_EQ(candidates(10), Seqs{1});

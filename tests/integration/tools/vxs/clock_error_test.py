@@ -63,6 +63,17 @@ class ClockErrorTest(unittest.TestCase):
             self.assertRegex(result.stderr, f"ambiguous.*#{seqs[1]} .*#{seqs[2]} ")
             self.assertEqual(self.vxs(command, 350).returncode, 0)
 
+    def test_quiet_night_after_a_correction(self):
+        for seconds, value in (0, "a"), (1800, "b"), (3600, "c"), (5400, "d"), (2400, "new"), (9 * HOUR, "morning"):
+            self.set_clock(seconds)
+            self.client.call(Type.WRITE, "/x", value)
+        for seconds in 3 * HOUR, 8 * HOUR:
+            self.assertEqual(self.column("value", "read /x --at {}", seconds), ["new"])
+            self.assertEqual(len(self.column("seq", "log /x --since {}", seconds)), 1)
+            self.assertEqual(len(self.column("seq", "log /x --until {}", seconds)), 5)
+        for command in "restore /x --at {}", "pin add incident {}":
+            self.assertRegex(self.vxs(command, 4000).stderr, "cannot select.*ambiguous")
+
     def test_years_ahead(self):
         self.check(50_000 * HOUR)
 
