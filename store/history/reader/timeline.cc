@@ -22,6 +22,8 @@ namespace {
 constexpr std::size_t kMaxTimeCandidates = 8;
 /// How long a clock is assumed to run between a step and the adjacent commit.
 constexpr std::int64_t kStepMarginUs = 3600 * kSecondUs;
+/// An ordinary correction can be as long as a quiet night, so its jump must fit within minutes.
+constexpr std::int64_t kOrdinaryStepUs = 2 * (86'400 * kSecondUs), kExactFitUs = 300 * kSecondUs;
 /// Keeps the arithmetic on a forged timestamp from overflowing.
 constexpr std::int64_t kMaxTimestampUs = std::int64_t{1} << 59;
 
@@ -208,6 +210,7 @@ class Timeline {
   /// part of the pause that the step does not account for, which may be at either end.
   [[nodiscard]] bool skips_time(Pair jump, std::int64_t step_us) const {
     const std::int64_t idle_us = std::abs(length(jump) - step_us);
+    if (step_us <= kOrdinaryStepUs && idle_us > kExactFitUs) return false;
     return fit_of(length(jump), step_us) == Fit::kClose &&
            from_us_ - time(jump.before) >= idle_us && time(jump.after) - to_us_ >= idle_us;
   }

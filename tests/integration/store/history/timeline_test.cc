@@ -154,6 +154,13 @@ TEST_F(TimelineTest, Bug_QuietNightIsNotAJumpOfTheClock) {
   EXPECT_EQ(candidates(1000), (Seqs{3, 1}));
 }
 
+TEST_F(TimelineTest, QuietNightAboutAsLongAsTheCorrectionIsAmbiguous) {
+  for (const std::int64_t night : {8 * kHour - 600, 8 * kHour + 600}) {
+    write_history({0, 3 * kHour, 5 * kHour, 8 * kHour, 0, night});
+    EXPECT_EQ(candidates(4 * kHour), (Seqs{2, 5}));
+  }
+}
+
 TEST_F(TimelineTest, PausesThatBothFitAStepAreAmbiguous) {
   write_history({0, 20 + kHour, 40, 60 + kHour});
   EXPECT_EQ(candidates(1800), (Seqs{3, 1}));
