@@ -8,7 +8,6 @@
 #include "daemon/process/directories.hh"
 #include "daemon/process/instance.hh"
 #include "replication/app/os.hh"
-#include "store/base/checksum_line.hh"
 
 namespace vxs::replication {
 
@@ -16,12 +15,6 @@ std::string HaDirectories::journal() const {
   std::error_code error;
   const auto target = std::filesystem::read_symlink(journal_link(), error);
   return error ? journal_link() : (run / target).string();
-}
-
-Result<void> write_state_file(Env& env, const std::string& path, const std::string& text) {
-  VXS_TRY(write_file(env, path + ".tmp", with_checksum(text)));
-  VXS_TRY(env.rename_file(path + ".tmp", path));
-  return env.sync_directory(std::filesystem::path(path).parent_path());
 }
 
 Result<void> wait_for_daemon_exit(const HaDirectories& directories, Time timeout) {

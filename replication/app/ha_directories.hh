@@ -6,7 +6,6 @@
 #include <string>
 
 #include "replication/leader/actions.hh"
-#include "store/base/env.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {
@@ -25,10 +24,6 @@ struct HaDirectories {
   /// Path of the file that holds the redaction rules that this host has seen.
   [[nodiscard]] std::string rules_file() const { return state + "/redactions"; }
 };
-
-/// Durably replaces one of those files with `text` and a checksum.
-[[nodiscard]] Result<void> write_state_file(Env& env, const std::string& path,
-                                            const std::string& text);
 
 /// Waits until no daemon holds the locks on the state and journal directories, creating the
 /// directories if necessary. Fails after `timeout`; the message identifies the lock holder.

@@ -13,6 +13,7 @@
 #include "replication/app/lease_socket.hh"
 #include "replication/app/os.hh"
 #include "store/base/checksum_line.hh"
+#include "store/base/replace_file.hh"
 
 namespace vxs::replication {
 namespace {
@@ -55,9 +56,7 @@ class HistorySharer {
         copy_(copy),
         tunnels_(tunnels),
         etcd_(std::move(etcd)),
-        listener_(std::move(listener)),
-        saved_rules_(verify_checksum(env_->read_file(rules_file_).value_or("")).contents),
-        own_(HistoryReport::parse(saved_rules_)) {
+        listener_(std::move(listener)) {
     for (const std::string& rule : copy.config().redaction_rules()) configured_.insert(rule);
   }
 
@@ -73,8 +72,9 @@ class HistorySharer {
       own_.stalled.clear();
     }
     is_hurried_ = false;
+    if (!saved_rules_) warn_once("record or copy changes", load_rules());
     receive_notice();
-    if (!read_reports()) {
+    if (!saved_rules_ || !read_reports()) {
       if (!view_.is_leader && now() - followed_at_ > kHaCopyStaleAfter) maintain_if_due();
       return;
     }
@@ -176,10 +176,26 @@ class HistorySharer {
     if (rules == configured_) rule_removed_seq_.reset();
   }
 
+  /// Until this succeeds, the history pauses, because it might record a redacted value.
+  Result<void> load_rules() {
+    const auto verify = [](std::string_view bytes) {
+      const CheckedContents file = verify_checksum(bytes);
+      return file.is_verified() ? std::optional(file.contents) : std::nullopt;
+    };
+    const auto text = VXS_TRY(read_state_file(*env_, rules_file_, verify,
+                                              "drops the redaction rules that only this file has"));
+    saved_rules_ = text.value_or("");
+    HistoryReport saved = HistoryReport::parse(*saved_rules_);
+    saved.rules.merge_added(own_.rules);
+    own_.rules = saved.rules;
+    own_.applied = saved.applied;
+    return {};
+  }
+
   void save_rules() {
     const std::string text = HistoryReport{.rules = own_.rules, .applied = own_.applied}.format();
     if (text == saved_rules_) return;
-    const auto saved = write_state_file(*env_, rules_file_, text);
+    const auto saved = write_state_file(*env_, rules_file_, with_checksum(text));
     if (saved) saved_rules_ = text;
     warn_once("save the redaction rules", saved);
   }
@@ -424,7 +440,7 @@ class HistorySharer {
   const std::unique_ptr<Etcd> etcd_;
   const std::unique_ptr<Env> env_ = make_posix_env();
   const Descriptor listener_;
-  std::string saved_rules_;
+  std::optional<std::string> saved_rules_;  ///< nullopt until the file has been read
   HistoryReport own_;
   HistoryReports reports_;
   std::map<std::string, Time> advanced_at_;  ///< when each copy last advanced or was up to date

@@ -9,12 +9,14 @@
 #include "daemon/process/file_lock.hh"
 #include "replication/leader/actions.hh"
 #include "replication/leader/leader_key.hh"
+#include "store/base/env.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {
 
-/// Reads a leader key from a file. Returns nullopt if the file is missing, corrupt or invalid.
-[[nodiscard]] std::optional<LeaderKey> read_leader_key(const std::string& path);
+/// Returns nullopt only if `directory` has no marker.
+[[nodiscard]] Result<std::optional<LeaderKey>> read_leader_marker(Env& env,
+                                                                  const std::string& directory);
 
 class LeaderMarker {
  public:
@@ -23,7 +25,6 @@ class LeaderMarker {
   /// exist.
   [[nodiscard]] static Result<LeaderMarker> open(const std::string& directory);
 
-  [[nodiscard]] std::optional<LeaderKey> load() const;
   /// Saves `key`. Within one term, the file is rewritten at most every 200 ms.
   void save(const LeaderKey& key);
 

@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "daemon/logging/spdlog.hh"
-#include "replication/app/ha_directories.hh"
 #include "replication/app/os.hh"
 #include "store/base/checksum_line.hh"
+#include "store/base/replace_file.hh"
 #include "store/base/text.hh"
 
 namespace vxs::replication {
@@ -15,24 +15,26 @@ namespace {
 constexpr Time kRecordSaveInterval = std::chrono::seconds(1);
 constexpr Time kHeartbeatSaveInterval = std::chrono::minutes(1);
 
-Lineage read_lineage(Env& env, const std::string& path) {
-  const CheckedContents file = verify_checksum(env.read_file(path).value_or(""));
-  if (file.is_corrupt()) {
-    spdlog::warn(
-        "ignoring the corrupt file {}. This host may not detect an earlier rollback of etcd", path);
-    return {};
-  }
-  return parse_lineage(trim(file.contents)).value_or(Lineage());
+std::optional<Lineage> parse_lineage_file(std::string_view bytes) {
+  const CheckedContents file = verify_checksum(bytes);
+  return file.is_verified() ? parse_lineage(trim(file.contents)) : std::nullopt;
 }
 
 Result<void> write_lineage(Env& env, const std::string& path, const Lineage& lineage) {
-  return write_state_file(env, path, format_lineage(lineage) + '\n');
+  return write_state_file(env, path, with_checksum(format_lineage(lineage) + '\n'));
 }
 
 }  // namespace
 
 LineageFile::LineageFile(Env& env, std::string path)
-    : env_(env), path_(std::move(path)), saved_(read_lineage(env_, path_)), saved_at_(now()) {}
+    : env_(env), path_(std::move(path)), saved_at_(now()) {}
+
+Result<Lineage> LineageFile::load() {
+  const auto lineage = VXS_TRY(
+      read_state_file(env_, path_, parse_lineage_file, "may hide an earlier rollback of etcd"));
+  saved_ = lineage.value_or(Lineage());
+  return saved_;
+}
 
 void LineageFile::update(const Lineage& lineage) {
   if (write_.valid()) {
@@ -64,8 +66,8 @@ void LineageFile::flush(const Lineage& lineage) {
 
 void LineageFile::report(const Result<void>& result) {
   if (std::exchange(has_failed_, !result) || result) return;
-  spdlog::warn("cannot save {}: {}. After a reboot, this host may not detect a rollback of etcd",
-               path_, result.error().text());
+  spdlog::warn("{}. After a reboot, this host may not detect a rollback of etcd",
+               result.error().text());
 }
 
 }  // namespace vxs::replication

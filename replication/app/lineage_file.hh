@@ -14,11 +14,11 @@ namespace vxs::replication {
 
 class LineageFile {
  public:
-  /// Reads the file. A missing or corrupt file counts as empty. `env` must outlive this object.
+  /// `env` must outlive this object.
   LineageFile(Env& env, std::string path);
 
-  /// Returns the lineage that was last read or passed to the disk.
-  [[nodiscard]] const Lineage& saved() const noexcept { return saved_; }
+  /// Call this first. A missing file counts as empty, but an unreadable or damaged one is an error.
+  [[nodiscard]] Result<Lineage> load();
   /// Saves `lineage` if that is due: a new term at once, new records after a second, and heartbeats
   /// after a minute. Another thread writes the file, so that a slow disk cannot delay heartbeats.
   /// Logs failures.

@@ -45,6 +45,8 @@ int run(Context& context, const BootstrapOptions& options) {
   if (*seq == 0)
     return context.report_error(kExitRefused,
                                 fmt::format("no journal records found in {}", directory));
+  const auto last_written = read_leader_marker(*env, directory);
+  if (!last_written) return context.report_error(kExitRefused, last_written.error());
   Bootstrap bootstrap(*env,
                       {.store = options.store,
                        .host = context.options.name,
@@ -52,7 +54,7 @@ int run(Context& context, const BootstrapOptions& options) {
                        .ttl = kTtl,
                        .interval = kTtl / 6,
                        .journal_dir = directory,
-                       .last_written = read_leader_key(directory + "/.leader")},
+                       .last_written = *last_written},
                       *seq, options.replace_term);
   BootstrapHost host(bootstrap, context.signals);
   const auto result = run(bootstrap, context.etcd, host);

@@ -276,7 +276,11 @@ int run(Context& context, const ServeOptions& options) {
   const auto env = make_posix_env();
   const auto seq = last_seq(*env, directories.journal());
   if (!seq) return report_error(kExitUnavailable, seq.error());
+  const auto last_written = read_leader_marker(*env, directories.journal());
+  if (!last_written) return report_error(kExitRefused, last_written.error());
   LineageFile lineage_file(*env, directories.lineage_file());
+  const auto witnessed = lineage_file.load();
+  if (!witnessed) return report_error(kExitRefused, witnessed.error());
   Leader leader(*env,
                 {.store = options.store,
                  .host = context.options.name,
@@ -284,8 +288,8 @@ int run(Context& context, const ServeOptions& options) {
                  .ttl = options.ttl,
                  .interval = options.ttl / 6,
                  .journal_dir = directories.journal(),
-                 .last_written = marker->load()},
-                lineage_file.saved(), *seq);
+                 .last_written = *last_written},
+                *witnessed, *seq);
   logging::start(logging::Target::kStandardError);
   HaCopy copy(ha_daemon_config(context.options, options));
   const auto result =

@@ -6,10 +6,10 @@
 #include <cerrno>
 #include <cstdio>
 #include <filesystem>
-#include <fstream>
 
 #include "daemon/process/directories.hh"
 #include "replication/app/os.hh"
+#include "store/base/replace_file.hh"
 
 namespace vxs::replication {
 namespace {
@@ -108,11 +108,7 @@ void StatusFile::track_leader(const Replicator& replicator, Time now) {
 
 void StatusFile::write(const client::ReplicatorStatus& status) {
   written_ = status;
-  const std::string temp_path = path_ + ".tmp";
-  std::ofstream file(temp_path, std::ios::trunc);
-  file << client::to_text(status);
-  file.close();
-  if (file) (void)std::rename(temp_path.c_str(), path_.c_str());
+  (void)replace_file(path_, client::to_text(status), 0600);
 }
 
 client::ReplicatorStatus StatusFile::collect(const Replicator& replicator,

@@ -1,6 +1,5 @@
 #include "replication/holder/copy_files.hh"
 
-#include <fcntl.h>
 #include <pwd.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -14,7 +13,6 @@
 #include "daemon/confinement/user.hh"
 #include "daemon/process/directories.hh"
 #include "store/base/numbers.hh"
-#include "store/base/read_text.hh"
 #include "store/base/replace_file.hh"
 #include "store/history/format/copy_record.hh"
 
@@ -81,21 +79,18 @@ CopyEntry describe_copy(const client::CopyPaths& paths, const std::string& host,
 }
 
 Result<CopyGeneration> read_generation(const std::string& repository) {
-  const auto text = read_text(repository + ".generation");
-  if (!text && text.error() != ENOENT && text.error() != ENOTDIR)
-    return os_error("cannot read the generation of", repository, text.error());
-  return parse_integer<CopyGeneration>(text.value_or("")).value_or(0);
+  const auto parse = [](std::string_view text) { return parse_integer<CopyGeneration>(text); };
+  const auto generation =
+      VXS_TRY(read_state_file(*make_posix_env(), repository + ".generation", parse,
+                              "repeats any earlier deletion of this copy"));
+  return generation.value_or(0);
 }
 
 Result<void> write_generation(const std::string& repository, CopyGeneration generation) {
   VXS_TRY(create_copies_directory(repository));
-  const std::filesystem::path path = repository + ".generation";
-  if (const auto written = replace_file(path, std::to_string(generation)); !written)
-    return os_error("cannot write", path.native(), written.error());
-  for (const std::filesystem::path& each : {path, path.parent_path()}) {
-    if (::fsync(Descriptor(::open(each.c_str(), O_RDONLY | O_CLOEXEC)).get()) != 0)
-      return os_error("cannot sync", each.native(), errno);
-  }
+  const std::string path = repository + ".generation";
+  VXS_TRY(write_state_file(*make_posix_env(), path, std::to_string(generation)));
+  (void)::chmod(path.c_str(), 0644);  // The copy's user cannot put a link in this directory.
   return {};
 }
 

@@ -8,7 +8,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdio>
 #include <filesystem>
 #include <optional>
 
@@ -56,60 +55,70 @@ std::optional<LocalLock> parse_local_lock(std::string_view line) {
   return lock;
 }
 
-Result<LockFile> read_lock_file(const std::string& path) {
+std::optional<LockFile> parse_lock_file(std::string_view rest) {
   LockFile file;
-  const auto text = read_text(path);
-  if (!text && (text.error() == ENOENT || text.error() == ENOTDIR)) return file;
-  if (!text) return os_error("cannot read", path, text.error());
-  const auto malformed = [&path] {
-    return damaged(fmt::format("cannot read {}: the file is malformed", path),
-                   "delete it, which releases no lock");
-  };
-  file.text = *text;
-  std::string_view rest = *text;
+  file.text = rest;
   FieldReader header(consume_until(rest, '\n'), "owner");
   file.owner = header.text();
   file.record.id_prefix = header.word("prefix");
   file.record.epoch_id = header.word("epoch");
   file.record.version = header.number<std::uint64_t>("version");
   file.record.boots = header.list("boots");
-  if (!header.is_valid()) return malformed();
+  if (!header.is_valid()) return std::nullopt;
   for (const std::string_view line : split_lines(rest)) {
     auto lock = parse_local_lock(line);
-    if (!lock) return malformed();
+    if (!lock) return std::nullopt;
     file.record.locks.push_back(*std::move(lock));
   }
   return file;
 }
 
-/// Writes `text` at the start of the file, which it creates if necessary.
-Result<Descriptor> write_at_start(const std::string& path, const std::string& text, int flags) {
-  Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC | flags, 0600));
-  if (!file) return os_error("cannot write", path, errno);
-  const ssize_t size = ::write(file.get(), text.data(), text.size());
-  if (size != std::ssize(text)) return os_error("cannot write", path, size < 0 ? errno : ENOSPC);
-  return file;
+Result<LockFile> read_lock_file(Env& env, const std::string& path) {
+  const auto file = VXS_TRY(read_state_file(env, path, parse_lock_file, "releases no lock"));
+  return file.value_or(LockFile());
 }
 
-/// Durably replaces a file in the state directory.
-Result<void> write_state_file(const Machine& machine, const char* name, const std::string& text) {
-  const std::string path = machine.state_dir + '/' + name, temporary = path + ".tmp";
-  const Descriptor file = VXS_TRY(write_at_start(temporary, text, O_TRUNC));
-  const Descriptor directory(::open(machine.state_dir.c_str(), O_RDONLY | O_CLOEXEC));
-  if (!directory || ::fsync(file.get()) != 0 || std::rename(temporary.c_str(), path.c_str()) != 0 ||
-      ::fsync(directory.get()) != 0) {
-    return os_error("cannot write", path, errno);
-  }
-  return {};
+Result<ReleaseList> read_release_file(Env& env, const std::string& path) {
+  const auto parse = [](std::string_view text) -> std::optional<ReleaseList> {
+    ReleaseList list = parse_releases(text);
+    if (!text.ends_with('\n') || list.size() != split_lines(text).size()) return std::nullopt;
+    return list;
+  };
+  const auto list =
+      VXS_TRY(read_state_file(env, path, parse, "may release the locks of this host's saved VMs"));
+  return list.value_or(ReleaseList());
+}
+
+Result<Observation> read_last_seen(Env& env, const std::string& path) {
+  const auto parse = [](std::string_view text) -> std::optional<Observation> {
+    // The first write found the disk full, or the host has discarded its observation.
+    if (text.empty() || text.starts_with("epoch=0 id= ")) return Observation();
+    return parse_observation(consume_until(text, '\n'));
+  };
+  const auto seen = VXS_TRY(read_state_file(env, path, parse, "may hide a rollback of etcd"));
+  return seen.value_or(Observation());
+}
+
+/// This happens with every heartbeat, which must not wait for the disk. A write in place leaves an
+/// earlier observation after a power failure, whereas an unsynced rename could leave an empty file.
+Result<void> write_last_seen(Env& env, const std::string& path, const Observation& seen,
+                             const Observation& before) {
+  const std::string text = format_observation(seen) + '\n';
+  // With a new cluster, the line can grow by whole fields, which a power failure could cut off.
+  if (seen.cluster != before.cluster && write_state_file(env, path, text)) return {};
+  Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
+  if (!file) return os_error("cannot write", path, errno);
+  return make_posix_file(std::move(file), path)->write_at(0, text);
 }
 
 /// Durably replaces the file `saved`, unless `before` is up to date.
-Result<void> write_saved_locks(const Machine& machine, LocalLocks local, const LockFile& before) {
+Result<void> write_saved_locks(Env& env, const Machine& machine, LocalLocks local,
+                               const LockFile& before) {
   std::erase_if(local.locks, [](const LocalLock& lock) { return !lock.is_saved(); });
   local.version = 0;
   const std::string text = format_lock_file(local, machine.hardware_id);
   if (text == before.text) return {};
-  return write_state_file(machine, "saved", text);
+  return write_state_file(env, machine.state_dir + "/saved", text);
 }
 
 void erase_unused(LocalLocks& local) {
@@ -144,18 +153,17 @@ Result<LocalLocks> update_lock_files(const Machine& machine,
   if (!mutex || ::flock(mutex.get(), LOCK_EX) != 0) {
     return os_error("cannot lock", mutex_path, errno);
   }
+  const auto env = make_posix_env();
   const std::string path = machine.run_dir + "/attached";
-  const LockFile attached = VXS_TRY(read_lock_file(path));
-  const LockFile saved = VXS_TRY(read_lock_file(machine.state_dir + "/saved"));
+  const LockFile attached = VXS_TRY(read_lock_file(*env, path));
+  const LockFile saved = VXS_TRY(read_lock_file(*env, machine.state_dir + "/saved"));
   LocalLocks local =
       attached.owner == machine.boot_id ? attached.record : new_lock_record(machine, saved);
   const std::string seen_path = machine.state_dir + "/last-seen";
-  const std::string seen_text = read_text(seen_path).value_or("");
-  const Observation seen =
-      parse_observation(seen_text.substr(0, seen_text.find('\n'))).value_or(Observation{});
+  const Observation seen = VXS_TRY(read_last_seen(*env, seen_path));
   local.last_seen = seen;
-  const ReleaseList releases =
-      parse_releases(read_text(machine.state_dir + "/releases").value_or(""));
+  const std::string releases_path = machine.state_dir + "/releases";
+  const ReleaseList releases = VXS_TRY(read_release_file(*env, releases_path));
   local.releases = releases;
 
   erase_unused(local);
@@ -168,15 +176,13 @@ Result<LocalLocks> update_lock_files(const Machine& machine,
     if (!replaced) return os_error("cannot write", path, replaced.error());
   }
   if (local.last_seen != seen) {
-    // This happens with every heartbeat, which must not wait for the disk. A write in place leaves
-    // an earlier observation after a power failure, whereas a rename could leave an empty file.
-    const auto written = write_at_start(seen_path, format_observation(local.last_seen) + '\n', 0);
+    const auto written = write_last_seen(*env, seen_path, local.last_seen, seen);
     if (!written) local.warning = written.error().text();
   }
   // A release must not be on disk while a saved lock that it has ended still is.
-  Result<void> stored = write_saved_locks(machine, local, saved);
+  Result<void> stored = write_saved_locks(*env, machine, local, saved);
   if (stored && local.releases != releases)
-    stored = write_state_file(machine, "releases", format_releases(local.releases));
+    stored = write_state_file(*env, releases_path, format_releases(local.releases));
   if (!stored) local.warning = stored.error().text();
   return local;
 }
@@ -213,7 +219,7 @@ Result<LocalLocks> update_local_locks(const Machine& machine,
 }
 
 Result<LocalLocks> read_local_locks(const std::string& run_dir) {
-  LockFile file = VXS_TRY(read_lock_file(run_dir + "/attached"));
+  LockFile file = VXS_TRY(read_lock_file(*make_posix_env(), run_dir + "/attached"));
   erase_unused(file.record);
   return std::move(file.record);
 }

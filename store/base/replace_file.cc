@@ -6,6 +6,7 @@
 
 #include <cerrno>
 #include <cstdio>
+#include <filesystem>
 
 #include "store/base/descriptor.hh"
 
@@ -25,6 +26,17 @@ Result<void, int> replace_file(const std::string& path, std::string_view text, m
   const int error = errno;
   (void)::unlink(temporary.c_str());
   return tl::unexpected(error);
+}
+
+Result<void> write_state_file(Env& env, const std::string& path, std::string_view text) {
+  const std::string temporary = path + ".tmp";
+  const std::string directory = std::filesystem::path(path).parent_path();
+  Result<void> result = write_file(env, temporary, text);
+  if (result) result = env.rename_file(temporary, path);
+  if (result) result = env.sync_directory(directory.empty() ? "." : directory);
+  if (result) return {};
+  (void)env.remove_file(temporary);
+  return os_error("cannot write", path, result.error().code);
 }
 
 }  // namespace vxs

@@ -37,7 +37,7 @@ endforeach()
 
 # The history of the HA store across failovers.
 foreach(case pins long_journal expiry new_member no_longer_reaches was_away in_memory backup
-    clients_record unreachable hung_worker withdrawn)
+    clients_record unreachable hung_worker withdrawn damaged_records)
   vxs_add_test(ha_history_${case}
     COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/ha_history_test.py -k ${case}
     RUNS simulated_host vxenstored-replicate)

@@ -358,6 +358,30 @@ class Redaction(HaTest):
         for host in self.running():
             self.assertEqual((holds(host, "swordfish"), holds(host, "harmless")), (False, True))
 
+    def test_damaged_records_are_not_taken_as_absent(self):
+        self.start(self.a)
+        self.write(self.a)
+        self.converge()
+        vxs(self.a, "redact", "--yes", "/leak")
+        self.a.stop("serve")
+        for path in (self.a.ha_state / "last-terms", self.a.ha_run / "journal/.leader"):
+            intact = path.read_bytes()
+            path.write_bytes(b"")
+            self.start(self.a)
+            self.assertEqual(self.a.services["serve"].wait(60), 1)
+            self.assertRegex(self.a.log(), rf"{path.name}: the file is malformed\W+hint: delete it")
+            path.write_bytes(intact)
+        # Damaged rules pause the history, but not the store.
+        (self.a.ha_state / "redactions").write_bytes(b"")
+        self.start(self.a)
+        self.write(self.a, "/leak", "swordfish")
+        self.write(self.a, "/other", "harmless")
+        wait_until(lambda: "redactions: the file is malformed" in self.a.log(), "it reports the file")
+        self.assertEqual((self.a.ha_state / "redactions").read_bytes(), b"")
+        (self.a.ha_state / "redactions").unlink()
+        wait_until(lambda: holds(self.a, "harmless"), "the history resumes")
+        self.assertFalse(holds(self.a, "swordfish"))
+
 
 class Memory(HaTest):
     def test_history_stays_on_disk_if_that_of_the_host_is_in_memory(self):

@@ -4,6 +4,7 @@
 #include <random>
 
 #include "replication/holder/allowance.hh"
+#include "replication/holder/copy_files.hh"
 #include "replication/holder/host_follower.hh"
 #include "replication/holder/inventory.hh"
 #include "tests/support/temp_dir.hh"
@@ -82,6 +83,17 @@ TEST(CopyOnDemand, ExpiresOnlyIfAHolderHasEverything) {
   EXPECT_TRUE(survives(HostFollower::kUnusedOnDisk, {.earlier = 1}));
   EXPECT_TRUE(survives(HostFollower::kUnusedOnDisk, {.is_complete = true}));
   EXPECT_FALSE(survives(HostFollower::kUnusedOnDisk, everything));
+}
+
+TEST(CopyFiles, OnlyAMissingGenerationCountsAsZero) {
+  const support::TempDir dir;
+  const std::string repository = dir.path() + "/a.git", path = repository + ".generation";
+  EXPECT_EQ(read_generation(repository).value(), 0U);
+  ASSERT_TRUE(write_generation(repository, 7));
+  EXPECT_EQ(read_generation(repository).value(), 7U);
+  EXPECT_EQ(std::filesystem::status(path).permissions(), std::filesystem::perms{0644});
+  std::filesystem::resize_file(path, 0);
+  EXPECT_FALSE(read_generation(repository));
 }
 
 TEST(CopyInventory, RejectsHostileEntries) {

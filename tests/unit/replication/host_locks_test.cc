@@ -358,6 +358,29 @@ TEST_F(PoolLock, SaveSurvivesAnUnwritableStateDirectory) {
   EXPECT_EQ(a.attach(kRestore), "");
 }
 
+TEST_F(PoolLock, DamagedOrUnreadableRecordBlocksLocksUntilItIsDeleted) {
+  for (const char* const name : {"/saved", "/last-seen", "/releases"}) {
+    const std::string path = a.machine.state_dir + name;
+    std::ofstream(path) << "garbage\n";
+    EXPECT_THAT(a.attach(), HasSubstr(path + ": the file is malformed. hint: delete it"));
+    EXPECT_THAT(a.sync(), HasSubstr(path));
+    std::filesystem::remove(path);
+    std::filesystem::create_symlink(path, path);  // Even root cannot read this.
+    EXPECT_THAT(a.attach(), HasSubstr("hint: make the file readable"));
+    std::filesystem::remove(path);
+    EXPECT_EQ(a.sync(), "");
+    EXPECT_EQ(a.attach(), "");
+    EXPECT_TRUE(a.detach());
+  }
+}
+
+TEST_F(PoolLock, DiscardedOrUnwrittenObservationIsNotDamage) {
+  ASSERT_TRUE(update_local_locks(a.machine, [](LocalLocks& local) { local.last_seen = {}; }));
+  EXPECT_EQ(a.sync(), "");
+  std::filesystem::resize_file(a.machine.state_dir + "/last-seen", 0);
+  EXPECT_EQ(a.sync(), "");
+}
+
 TEST_F(PoolLock, InterruptedRestoreLeavesTheLockSaved) {
   ASSERT_EQ(a.attach(), "");
   ASSERT_TRUE(a.save());

@@ -7,6 +7,7 @@
 #include "protocol/ring_page.hh"
 #include "store/base/error_text.hh"
 #include "store/base/plural.hh"
+#include "store/base/replace_file.hh"
 #include "store/base/result.hh"
 #include "store/migration/export_state.hh"
 #include "tools/vxs/commands/commands.hh"
@@ -25,19 +26,9 @@ struct ExportOptions {
   unsigned version = 2;
 };
 
-/// Replaces `path` atomically by writing a temporary file and renaming it.
 Result<void> write_stream(const std::string& path, std::string_view stream) {
   VXS_TRY(check_replaceable(path));
-  const auto env = make_posix_env();
-  const std::string temp_path = path + ".tmp";
-  if (const auto written = write_file(*env, temp_path, stream); !written) {
-    return os_error("cannot write", path, written.error().code);
-  }
-  if (const auto renamed = env->rename_file(temp_path, path); !renamed) {
-    (void)env->remove_file(temp_path);
-    return os_error("cannot write", path, renamed.error().code);
-  }
-  return {};
+  return write_state_file(*make_posix_env(), path, stream);
 }
 
 Json loss_json(const migration::Loss& loss) {
