@@ -13,6 +13,7 @@ vxs_library(vxs_base
     base/replace_file.cc
     base/result.cc
     base/subprocess.cc
+    base/table.cc
     base/text.cc
     base/time_text.cc
     base/json/json_line.cc

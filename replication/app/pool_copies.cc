@@ -15,11 +15,13 @@
 #include "replication/vms/pool_vms.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/json/json_line.hh"
+#include "store/base/table.hh"
 
 namespace vxs::replication {
 namespace {
 
-constexpr const char* kCopyRowFormat = "{:<20} {:<20} {:<12} {:>8} {:>12} {:>10}{}\n";
+constexpr const char* kCopyLayout =
+    "{HOST:<20} {HOLDER:<20} {STATE:<12} {AGE:>8} {SEQ:>12} {SIZE:>10}{}\n";
 
 /// Uses the certificate of etcd's root user, if the set-up has installed one on this machine.
 Result<std::unique_ptr<Etcd>> connect_as_administrator(ClientOptions options) {
@@ -91,8 +93,9 @@ void print_copy(const std::string& host, const std::string& holder, const CopyEn
   std::optional<std::int64_t> age;
   if (copy.offer.state.age_us >= 0) age = copy.offer.state.age_us / 1'000'000;
   if (!json) {
-    return fmt::print(kCopyRowFormat, host, holder, state, age ? format_age(*age) : "-", copy.seq,
-                      format_size(copy.bytes), error.empty() ? "" : "  " + error);
+    return fmt::print("{}", Table(kCopyLayout)
+                                .line(host, holder, state, age ? format_age(*age) : "-", copy.seq,
+                                      format_size(copy.bytes), error.empty() ? "" : "  " + error));
   }
   std::ranges::replace(state, '-', '_');
   fmt::print("{}", json_line("pool_copy", {{"host", host},
@@ -105,7 +108,7 @@ void print_copy(const std::string& host, const std::string& holder, const CopyEn
 }
 
 void print_copies_header(bool json) {
-  if (!json) fmt::print(kCopyRowFormat, "HOST", "HOLDER", "STATE", "AGE", "SEQ", "SIZE", "");
+  if (!json) fmt::print("{}", Table(kCopyLayout).heading());
 }
 
 void list_local_copies(const Options& options, bool json) {

@@ -12,6 +12,7 @@
 #include "replication/leader/ha_keys.hh"
 #include "replication/leader/history_reports.hh"
 #include "replication/leader/recovery.hh"
+#include "store/base/table.hh"
 
 namespace vxs::replication {
 namespace {
@@ -143,13 +144,11 @@ void print_recovery_table(const StoreState& state, const std::vector<MemberRepor
     if (lineage.terms.empty()) return std::string("-");
     return fmt::format("#{} of term {}", lineage.seq(), lineage.term());
   };
-  const auto print = [](std::string_view name, std::string_view seen, std::string_view journal) {
-    fmt::print("{:<20} {:<24} {}\n", name, seen, journal);
-  };
-  print("SOURCE", "NEWEST SEEN", "JOURNAL");
-  print("(etcd)", "-", position(state.lineage));
+  const Table table("{SOURCE:<20} {NEWEST SEEN:<24} {JOURNAL}\n");
+  fmt::print("{}{}", table.heading(), table.line("(etcd)", "-", position(state.lineage)));
   for (const MemberReport& report : reports) {
-    print(report.host, position(report.witnessed), position(report.journal.value_or(Lineage())));
+    const Lineage journal = report.journal.value_or(Lineage());
+    fmt::print("{}", table.line(report.host, position(report.witnessed), position(journal)));
   }
 }
 

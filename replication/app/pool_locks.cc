@@ -20,20 +20,22 @@
 #include "store/base/json/json_line.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
+#include "store/base/table.hh"
 #include "store/base/text.hh"
 
 namespace vxs::replication {
 namespace {
 
-constexpr const char* kLockRow = "{:<20} {:<16} {:<8} {:<16} {}\n";
+constexpr const char* kLockLayout = "{VM:<20} {HOST:<16} {STATE:<8} {SINCE:<16} {DISK}\n";
 constexpr const char* kFenceByHand =
     "power the host off, and then repeat this command with --already-fenced";
 
 void print_holder(const std::string& disk, const Holder& holder, bool json) {
   const std::string state(holder_state_name(holder.state));
   if (!json)
-    return fmt::print(kLockRow, holder.vm, holder.host, state, format_lock_time(holder.since),
-                      disk);
+    return fmt::print(
+        "{}", Table(kLockLayout)
+                  .line(holder.vm, holder.host, state, format_lock_time(holder.since), disk));
   fmt::print("{}", json_line("disk_lock", {{"disk", disk},
                                            {"host", holder.host},
                                            {"vm", holder.vm},
@@ -141,7 +143,7 @@ int run(Context& context, const LocksOptions& options) {
   if (!options.json && locks->table.empty()) {
     fmt::print(stderr, "no disks are locked\n");
   } else if (!options.json) {
-    fmt::print(kLockRow, "VM", "HOST", "STATE", "SINCE", "DISK");
+    fmt::print("{}", Table(kLockLayout).heading());
   }
   for (const auto& [key, holders] : locks->table) {
     if (!holders) {

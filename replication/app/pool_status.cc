@@ -13,11 +13,10 @@
 #include "replication/health/host_checks.hh"
 #include "replication/health/pool_checks.hh"
 #include "store/base/json/json_line.hh"
+#include "store/base/table.hh"
 
 namespace vxs::replication {
 namespace {
-
-constexpr const char* kRowFormat = "{:<20} {:<20} {:<11} {:>12} {:>5} {:>12} {:>6} {}";
 
 /// Does not wait for the hosts that are known to be down.
 void refresh_copies(Context& context, PoolSnapshot& snapshot) {
@@ -78,30 +77,31 @@ std::string copies_notice(const PoolSnapshot& snapshot, const std::string& confi
           snapshot.copies->policy.etcd_machines.empty() ? "--holders NAME..." : "--enable"));
 }
 
-void print_row(const PoolStore& store, const PoolLocks& locks) {
-  if (!store.leader) {
-    fmt::print(kRowFormat, store.name, "?", "unreadable", "?", store.vms.size(), "?", "?", "?");
-    return fmt::print("\n");
-  }
+std::string format_store_row(const Table& table, const PoolStore& store, const PoolLocks& locks) {
+  if (!store.leader)
+    return table.line(store.name, "?", "unreadable", "?", store.vms.size(), "?", "?", "?");
   const LeaderKey& leader = *store.leader;
   const auto age = store.heartbeat_age();
   const auto& [version, xenstore_down_since] = store.xenstore;
-  fmt::print(kRowFormat, store.name, leader.host, displayed_state(store, locks),
-             age ? format_age(*age) + " ago" : "?", store.vms.size(), leader.seq, leader.term,
-             version.empty() ? "-" : protocol::escaped(version.substr(0, 64)));
+  std::string row =
+      table.line(store.name, leader.host, displayed_state(store, locks),
+                 age ? format_age(*age) + " ago" : "?", store.vms.size(), leader.seq, leader.term,
+                 version.empty() ? "-" : protocol::escaped(version.substr(0, 64)));
   if (!xenstore_down_since.empty())
-    fmt::print("  Xenstore unreachable since {}",
-               protocol::escaped(xenstore_down_since.substr(0, 64)));
-  fmt::print("\n");
+    row += "  Xenstore unreachable since " + protocol::escaped(xenstore_down_since.substr(0, 64));
+  return row;
 }
 
 void print_status(const PoolSnapshot& snapshot, const client::PoolStatus& status,
                   const std::string& notice) {
   const std::vector<PoolStore> stores = status_rows(snapshot);
   if (!stores.empty()) {
-    fmt::print(kRowFormat, "STORE", "HOST", "STATE", "LAST SEEN", "VMS", "SEQ", "TERM", "VERSION");
-    fmt::print("\n");
-    for (const PoolStore& store : stores) print_row(store, snapshot.contents->locks);
+    const Table table(
+        "{STORE:<20} {HOST:<20} {STATE:<11} {LAST SEEN:>12} {VMS:>5} {SEQ:>12} {TERM:>6} "
+        "{VERSION}");
+    fmt::print("{}\n", table.heading());
+    for (const PoolStore& store : stores)
+      fmt::print("{}\n", format_store_row(table, store, snapshot.contents->locks));
     fmt::print("\n");
   }
   fmt::print("{}\n", status.summary());

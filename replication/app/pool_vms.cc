@@ -18,6 +18,7 @@
 #include "replication/app/stores.hh"
 #include "store/base/json/json_line.hh"
 #include "store/base/result.hh"
+#include "store/base/table.hh"
 
 namespace vxs::replication {
 namespace {
@@ -78,8 +79,6 @@ void print_store_json(const PoolStore& host) {
   fmt::print("{}", json_line("pool_store", store_json(host)));
 }
 
-constexpr const char* kVmRowFormat = "{:<24} {:<36} {:<20} {:>5} {}{}\n";
-
 /// Returns the note at the end of each of the host's rows.
 std::string host_note(const PoolStore& host) {
   const std::int64_t age = host.heartbeat_age().value_or(0);
@@ -117,10 +116,10 @@ int print_vms(const Hosts& hosts, const VmsOptions& options) {
     return options.host.empty() || host.name == options.host;
   };
   bool has_header = false, has_vms = false, has_unreadable = false, has_duplicates = false;
-  const auto print_row = [&has_header](const auto&... columns) {
-    if (!std::exchange(has_header, true))
-      fmt::print(kVmRowFormat, "NAME", "UUID", "HOST", "DOMID", "SINCE", "");
-    fmt::print(kVmRowFormat, columns...);
+  const Table table("{NAME:<24} {UUID:<36} {HOST:<20} {DOMID:>} {SINCE}{}\n");
+  const auto print_row = [&](const auto&... columns) {
+    if (!std::exchange(has_header, true)) fmt::print("{}", table.heading());
+    fmt::print("{}", table.line(columns...));
   };
   for (const PoolStore& host : hosts) {
     if (!is_selected(host)) continue;

@@ -86,12 +86,10 @@ int list_pins(Context& context) {
   const auto refs = repository->refs(store::kPinRefPrefix);
   if (!refs) return report(context, refs.error());
   std::vector<std::pair<std::string, reader::HistoryCommit>> pins;
-  std::size_t width = 0;
   for (const auto& [name, target] : *refs) {
     auto commit = reader::read_commit(*repository, target);
     if (!commit) return report(context, commit.error());
     pins.emplace_back(name.substr(store::kPinRefPrefix.size()), *std::move(commit));
-    width = std::max(width, pins.back().first.size());
   }
   if (pins.empty() && !context.json()) {
     std::cerr << with_source(context.common, "no pins; create one with 'vxs pin add NAME'\n",
@@ -99,17 +97,18 @@ int list_pins(Context& context) {
   }
   std::ranges::stable_sort(pins, std::ranges::greater{},
                            [](const auto& pin) { return pinned_seq(pin.second); });
+  Table table("{:<}  {}  {:<8} {}");
   for (const auto& [name, commit] : pins) {
     if (context.json()) {
       context.out.write(pin_json_line(name, commit));
       continue;
     }
-    TerminalLine line(context.out);
-    line.write(Colour::kBold, fmt::format("{:<{}}", name, width));
-    line.write(Colour::kDim, fmt::format("  {}", reader::format_local_time(commit.time_us)));
-    line.write(Colour::kYellow, fmt::format("  #{:<8}", pinned_seq(commit)));
-    line.write(Colour::kNone, commit.subject);
-    context.out.write("\n");
+    table.add(name, reader::format_local_time(commit.time_us),
+              fmt::format("#{}", pinned_seq(commit)), commit.subject);
+  }
+  for (const Table::Row& row : table.rows()) {
+    write_row(context.out, table.pad(row),
+              {{0, Colour::kBold}, {1, Colour::kDim}, {2, Colour::kYellow}});
   }
   return kExitOk;
 }

@@ -160,13 +160,13 @@ void write_table(Output& out, const client::DomainUsage& domain, const std::stri
   for (const auto& reason : domain.throttle_reasons) {
     out.write(Colour::kRed, fmt::format("  throttled: {}", printable(reason)));
   }
-  out.write(fmt::format("\n  {:<20} {:>10} {:>10} {:>10} {:>8}\n", "QUOTA", "USED", "LIMIT", "PEAK",
-                        "EXCEEDED"));
+  const Table table("{QUOTA:<20} {USED:>10} {LIMIT:>10} {PEAK:>10} {EXCEEDED:>}\n");
+  out.write("\n  " + table.heading());
   for (const client::ResourceUsage& resource : domain.resources) {
     const std::string limit = resource.limit == 0 ? "-" : format_amount(resource, resource.limit);
-    out.write(resource.exceeded_count == 0 ? Colour::kNone : Colour::kRed,
-              fmt::format("  {:<20} {:>10} {:>10} {:>10} {:>8}\n", printable(resource.name),
-                          format_amount(resource, resource.used), limit,
+    out.write(
+        resource.exceeded_count == 0 ? Colour::kNone : Colour::kRed,
+        "  " + table.line(printable(resource.name), format_amount(resource, resource.used), limit,
                           format_amount(resource, resource.peak), resource.exceeded_count));
   }
   for (const auto& message : collect_advice(domain, name))

@@ -183,14 +183,11 @@ class Redactor {
   void write_preview() {
     std::uint64_t bytes = 0;
     std::vector<std::string> pins;
-    if (!affected_.empty()) {
-      out_.write(Colour::kBold,
-                 fmt::format("{:<5} {:<42} {:>10}  REASON\n", "EPOCH", "PERIOD", "SIZE"));
-    }
+    const Table table("{EPOCH:<} {PERIOD:<42} {SIZE:>10}  {REASON}\n");
+    if (!affected_.empty()) out_.write(Colour::kBold, table.heading());
     for (const AffectedEpoch& each : affected_) {
-      out_.write(fmt::format("{:<5} {:<42} {:>10}  {}\n", each.usage.epoch.number,
-                             format_epoch_period(each.usage), format_size(each.usage.bytes),
-                             each.reason()));
+      out_.write(table.line(each.usage.epoch.number, format_epoch_period(each.usage),
+                            format_size(each.usage.bytes), each.reason()));
       bytes += each.usage.bytes;
       pins.insert(pins.end(), each.usage.pins.begin(), each.usage.pins.end());
     }

@@ -116,20 +116,19 @@ class Top {
       return std::tie(b->second.changes, a->first) < std::tie(a->second.changes, b->first);
     });
     if (limit != 0 && rows.size() > limit) rows.resize(limit);
-    std::vector<reader::HistoryCommit> commits;
+    Table table(by_path_ ? "{CHANGES:>8}  {PEAK/S:>8}  {PATH:<20}  {TOP CLIENT}"
+                         : "{CHANGES:>8}  {PEAK/S:>8}  {CLIENT:<20}  {TOP PATH}");
     for (const auto* const row : rows) {
-      auto commit = VXS_TRY(reader::read_commit(repository_, row->second.newest_commit));
-      name_width_ = std::max(name_width_, display_name(commit, row->first).size());
-      commits.push_back(std::move(commit));
+      const auto& [key, tally] = *row;
+      const auto commit = VXS_TRY(reader::read_commit(repository_, tally.newest_commit));
+      if (context_.json()) {
+        print_json(commit, key, tally);
+      } else {
+        table.add(tally.changes, tally.peak, display_name(commit, key),
+                  display_name(commit, tally.top_entry().first));
+      }
     }
-    if (!context_.json()) print_header();
-    for (std::size_t i = 0; i < rows.size(); ++i)
-      print(commits[i], rows[i]->first, rows[i]->second);
-    if (!context_.json() && unranked_ != 0) {
-      context_.out.write(Colour::kDim, fmt::format("{:>8}{:12}(domain events and internal commits)",
-                                                   unranked_, ""));
-      context_.out.write("\n");
-    }
+    if (!context_.json()) print_table(context_.out, table);
     return note_missing(context_, repository_, counted_);
   }
 
@@ -202,14 +201,14 @@ class Top {
     }
   }
 
-  void print_header() {
-    context_.out.write(fmt::format("{} from {} to {}\n", plural(changes_, "change"),
-                                   format_timestamp_ms(first_us_), format_timestamp_ms(last_us_)));
-    TerminalLine(context_.out)
-        .write(Colour::kBold,
-               fmt::format(" CHANGES    PEAK/S  {:<{}}  {}", by_path_ ? "PATH" : "CLIENT",
-                           name_width_, by_path_ ? "TOP CLIENT" : "TOP PATH"));
-    context_.out.write("\n");
+  void print_table(Output& out, const Table& table) const {
+    out.write(fmt::format("{} from {} to {}\n", plural(changes_, "change"),
+                          format_timestamp_ms(first_us_), format_timestamp_ms(last_us_)));
+    write_heading(out, table);
+    for (const Table::Row& row : table.rows()) write_row(out, table.pad(row), {{2, Colour::kCyan}});
+    if (unranked_ == 0) return;
+    write_line(out,
+               {Colour::kDim, table.line(unranked_, "") + "(domain events and internal commits)"});
   }
 
   /// Converts a writer key or a path to its display form, such as "web1 (dom7)" or
@@ -221,25 +220,17 @@ class Top {
     return labels_.label(commit, domid.value_or(0));
   }
 
-  void print(const reader::HistoryCommit& commit, const std::string& key, const Tally& tally) {
+  void print_json(const reader::HistoryCommit& commit, const std::string& key, const Tally& tally) {
     const auto& [top_key, top_changes] = tally.top_entry();
-    if (context_.json()) {
-      Json json{{"group_by", by_path_ ? "path" : "author"},
-                {"author", display_name(commit, by_path_ ? top_key : key)},
-                {"path", by_path_ ? key : top_key},
-                {"change_count", tally.changes},
-                {"pair_change_count", top_changes},
-                {"peak_per_second", tally.peak},
-                {"start_time", reader::format_utc_time(tally.first_us)},
-                {"end_time", reader::format_utc_time(tally.last_us)}};
-      context_.out.write(json_line("top", std::move(json)));
-      return;
-    }
-    TerminalLine line(context_.out);
-    line.write(Colour::kNone, fmt::format("{:>8}  {:>8}  ", tally.changes, tally.peak));
-    line.write(Colour::kCyan, fmt::format("{:<{}}", display_name(commit, key), name_width_));
-    line.write(Colour::kNone, "  " + display_name(commit, top_key));
-    context_.out.write("\n");
+    Json json{{"group_by", by_path_ ? "path" : "author"},
+              {"author", display_name(commit, by_path_ ? top_key : key)},
+              {"path", by_path_ ? key : top_key},
+              {"change_count", tally.changes},
+              {"pair_change_count", top_changes},
+              {"peak_per_second", tally.peak},
+              {"start_time", reader::format_utc_time(tally.first_us)},
+              {"end_time", reader::format_utc_time(tally.last_us)}};
+    context_.out.write(json_line("top", std::move(json)));
   }
 
   Context& context_;
@@ -247,8 +238,7 @@ class Top {
   const Selection& selection_;
   reader::VmLabels labels_;
   bool by_path_, by_command_;
-  std::size_t name_width_ = 20;  ///< width of the CLIENT or PATH column; grows to fit
-  reader::ChainQuery counted_;   ///< the range that count() covered
+  reader::ChainQuery counted_;  ///< the range that count() covered
   Tallies tallies_;
   /// The writer_key() of each guest at the current position of the walk.
   std::unordered_map<DomId, std::string> guests_;

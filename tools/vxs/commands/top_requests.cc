@@ -50,23 +50,16 @@ Json activity_json(const client::ClientActivity& client, const std::string& labe
 
 void write_activity_table(Output& out, const std::vector<client::ClientActivity>& clients,
                           const std::vector<std::string>& labels) {
-  std::size_t width = 20;
-  for (const std::string& label : labels) width = std::max(width, label.size());
-  TerminalLine(out).write(
-      Colour::kBold, fmt::format("{:>8}  {:>10}  {:>8}  {:>8}  {:<{}}  MOST-READ PATH", "REQ/S",
-                                 "REQUESTS", "ERRORS", "REFUSED", "CLIENT", width));
-  out.write("\n");
+  Table table(
+      "{REQ/S:>8}  {REQUESTS:>10}  {ERRORS:>8}  {REFUSED:>8}  {CLIENT:<20}  {MOST-READ PATH}");
   for (std::size_t i = 0; i < clients.size(); ++i) {
     const client::ClientActivity& client = clients[i];
     const std::string path = protocol::escaped(client.most_read_path);
-    TerminalLine line(out);
-    line.write(Colour::kNone,
-               fmt::format("{:>8.1f}  {:>10}  {:>8}  {:>8}  ", client.requests_per_second,
-                           client.requests, client.errors, client.refusals));
-    line.write(Colour::kCyan, fmt::format("{:<{}}", labels[i], width));
-    line.write(Colour::kNone, "  " + (path.empty() ? "-" : path));
-    out.write("\n");
+    table.add(fmt::format("{:.1f}", client.requests_per_second), client.requests, client.errors,
+              client.refusals, labels[i], path.empty() ? "-" : path);
   }
+  write_heading(out, table);
+  for (const Table::Row& row : table.rows()) write_row(out, table.pad(row), {{4, Colour::kCyan}});
 }
 
 }  // namespace

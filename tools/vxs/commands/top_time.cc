@@ -167,10 +167,10 @@ Json interval_json(const ActivityInterval& interval) {
 void write_histogram(Output& out, const std::vector<ActivityInterval>& intervals) {
   constexpr std::uint64_t kBarWidth = 44;
   const std::uint64_t peak = std::ranges::max(intervals, {}, &ActivityInterval::commits).commits;
-  out.write(Colour::kBold, fmt::format("{:<23} {:>9}", "FROM", "COMMITS"));
-  out.write("\n");
+  const Table table("{FROM:<23} {COMMITS:>9}");
+  write_heading(out, table);
   for (const ActivityInterval& interval : intervals) {
-    out.write(fmt::format("{} {:>9}", format_timestamp_ms(interval.start_us), interval.commits));
+    out.write(table.line(format_timestamp_ms(interval.start_us), interval.commits));
     const std::uint64_t length = (interval.commits * kBarWidth + peak - 1) / peak;
     if (length != 0) out.write(Colour::kCyan, "  " + std::string(length, '#'));
     out.write("\n");

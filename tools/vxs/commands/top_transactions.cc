@@ -53,23 +53,18 @@ Json open_transaction_json(const OpenTransactionRow& row) {
 }
 
 void write_open_transactions(Output& out, const std::vector<OpenTransactionRow>& rows) {
-  std::size_t width = 6;
-  for (const OpenTransactionRow& row : rows) width = std::max(width, row.client_name.size());
-  TerminalLine(out).write(Colour::kBold,
-                          fmt::format("{:>7}  {:>7}  REQUESTS  WRITES  {:<{}}  LAST PATH", "AGE",
-                                      "START", "CLIENT", width));
-  out.write("\n");
+  Table table("{AGE:>7}  {START:>7}  {REQUESTS:>}  {WRITES:>}  {CLIENT:<}  {LAST PATH}");
   for (const auto& [open, client_name] : rows) {
     const bool has_start = open.started_us != 0;
-    TerminalLine line(out);
-    line.write(Colour::kNone,
-               fmt::format("{:>7}  {:>7}  {:>8}  {:>6}  ",
-                           has_start ? format_elapsed(open.age_us) : "unknown",
-                           has_start ? fmt::format("#{}", open.start_seq) : "unknown",
-                           open.requests, open.writes));
-    line.write(Colour::kCyan, fmt::format("{:<{}}  ", client_name, width));
-    line.write(Colour::kNone, open.last_path.empty() ? "-" : protocol::escaped(open.last_path));
-    out.write("\n");
+    table.add(has_start ? format_elapsed(open.age_us) : "unknown",
+              has_start ? fmt::format("#{}", open.start_seq) : "unknown", open.requests,
+              open.writes, client_name,
+              open.last_path.empty() ? "-" : protocol::escaped(open.last_path));
+  }
+  write_heading(out, table);
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    const auto& [open, client_name] = rows[i];
+    write_row(out, table.pad(table.rows()[i]), {{4, Colour::kCyan}});
     if (open.attempt != 0) out.write(fmt::format("{:9}attempt {} (inferred)\n", "", open.attempt));
     if (open.has_conflict)
       out.write(fmt::format("{:9}conflict: a commit will fail with EAGAIN\n", ""));

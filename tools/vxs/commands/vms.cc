@@ -40,6 +40,7 @@ struct VmsOptions {
 };
 
 constexpr std::size_t kLabelWidth = 18;
+constexpr const char* kVmsLayout = "{VM:<18} {STARTED:<8} {DURATION:>}  {DEVICES:<24}  {STATE}";
 /// Each lookup of the VM that had a UUID takes a few milliseconds.
 constexpr int kMaxUuidLookups = 50;
 
@@ -232,12 +233,7 @@ class VmLister {
   }
 
   void print_headings(const diagnosis::Lifecycle& vm) {
-    if (!date_) {
-      TerminalLine(context_.out)
-          .write(Colour::kBold, fmt::format("{:<{}} {:<8} {:>8}  {:<24}  {}", "VM", kLabelWidth,
-                                            "STARTED", "DURATION", "DEVICES", "STATE"));
-      context_.out.write("\n");
-    }
+    if (!date_) write_heading(context_.out, table_);
     constexpr std::size_t kDateLength = 10;
     std::string date =
         vm.has_times ? format_timestamp_ms(vm.created_at.time_us).substr(0, kDateLength) : "";
@@ -271,14 +267,16 @@ class VmLister {
       context_.out.write("\n");
     }
     const Colour colour = cause == nullptr ? Colour::kNone : colour_of(cause->verdict);
-    TerminalLine line(context_.out);
-    line.write(Colour::kGreen, fmt::format("{:<{}} ", label, kLabelWidth));
-    line.write(Colour::kDim,
-               start.is_inferred ? "-       " : format_time_of_day(start.time_us).substr(0, 8));
-    line.write(Colour::kNone, fmt::format(" {:>8}  ", duration));
-    constexpr std::size_t kDevicesColumn = kLabelWidth + 20;
+    const std::string time =
+        start.is_inferred ? "-" : format_time_of_day(start.time_us).substr(0, 8);
     const std::string devices = format_devices(diagnosis);
-    std::string text = fmt::format("{:<24}  {}", devices, state);
+    const Table::Row cells = table_.pad({label, time, duration, devices});
+    TerminalLine line(context_.out);
+    line.write(Colour::kGreen, cells[0]);
+    line.write(Colour::kDim, cells[1]);
+    line.write(Colour::kNone, cells[2]);
+    constexpr std::size_t kDevicesColumn = kLabelWidth + 20;
+    std::string text = cells[3] + state;
     const std::size_t width = context_.out.width();
     if (width != 0 && kDevicesColumn + display_width(text) > width) {
       text = devices.empty() ? state : devices + "; " + state;
@@ -290,6 +288,7 @@ class VmLister {
   const VmsOptions& options_;
   const reader::Repository& repository_;
   const Investigator& investigator_;
+  const Table table_{kVmsLayout};
   reader::TreeView tree_;
   std::vector<reader::DomainInstance> instances_;  ///< Empty for a plain name or domid.
   std::optional<std::vector<Orphan>> orphans_;     ///< Those not yet listed; loaded on demand.

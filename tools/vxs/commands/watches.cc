@@ -51,28 +51,24 @@ std::string client_name(const client::Watcher& watcher, xs_handle* store,
   return label->second;
 }
 
-struct WatchRow {
-  std::string client, from, until, path;
-};
-
 std::string watch_revision(Seq seq, bool is_exact) {
   return fmt::format("#{}{}", seq, is_exact ? "" : "?");
 }
 
-void print_watch_table(Output& out, std::vector<WatchRow> rows, bool with_ends) {
-  rows.insert(rows.begin(), {"CLIENT", "FROM", "UNTIL", "PATH"});
-  for (const auto column : {&WatchRow::client, &WatchRow::from, &WatchRow::until}) {
-    std::size_t width = 0;
-    for (const WatchRow& row : rows) width = std::max(width, (row.*column).size());
-    for (WatchRow& row : rows) (row.*column).resize(width + 2, ' ');
-  }
-  for (const WatchRow& row : rows) {
-    const bool is_heading = &row == rows.data();
-    out.write(is_heading ? Colour::kBold : Colour::kCyan, row.client);
-    out.write(is_heading ? Colour::kBold : Colour::kYellow,
-              with_ends ? row.from + row.until : row.from);
-    out.write(is_heading ? Colour::kBold : Colour::kNone, row.path);
-    out.write("\n");
+/// Without `with_ends`, the third cell of each row must be empty.
+Table make_watch_table(bool with_ends) {
+  return Table(with_ends ? "{CLIENT:<}  {FROM:<}  {UNTIL:<}  {PATH}"
+                         : "{CLIENT:<}  {FROM:<}  {}{PATH}");
+}
+
+/// Never truncates a path.
+void print_watch_table(Output& out, const Table& table) {
+  write_line(out, {Colour::kBold, table.heading()});
+  for (const Table::Row& row : table.rows()) {
+    const Table::Row cells = table.pad(row);
+    out.write(Colour::kCyan, cells[0]);
+    out.write(Colour::kYellow, cells[1] + cells[2]);
+    out.write(cells[3] + '\n');
   }
 }
 
@@ -156,16 +152,16 @@ int list_live_watches(Context& context, const WatchesOptions& options) {
     return kExitOk;
   }
   WatchStarts starts = read_watch_starts(context).value_or(WatchStarts{});
-  std::vector<WatchRow> rows;
+  Table table = make_watch_table(false);
   std::map<ConnectionId, StyledText> totals;
   for (const client::Watcher& watcher : *watchers) {
     const std::string name = escape_line_breaks(client_name(watcher, store->get(), labels));
-    rows.push_back({name, starts.try_emplace({watcher.connection, watcher.path}, "?").first->second,
-                    "", watcher.path});
+    table.add(name, starts.try_emplace({watcher.connection, watcher.path}, "?").first->second, "",
+              watcher.path);
     totals[watcher.connection] = {watcher.events.dropped == 0 ? Colour::kNone : Colour::kRed,
                                   fmt::format("  {}: {}", name, describe_event_counts(watcher))};
   }
-  print_watch_table(context.out, std::move(rows), false);
+  print_watch_table(context.out, table);
   context.out.write("\nEvents for all watches of each connection:\n");
   for (const auto& [connection, line] : totals) write_hanging(context.out, line, 0);
   return kExitOk;
@@ -249,15 +245,14 @@ class RecordedWatchList {
   }
 
   void print_table(Output& out, bool with_ends) {
-    std::vector<WatchRow> rows;
-    rows.reserve(periods_.size());
+    Table table = make_watch_table(with_ends);
     for (const auto& [watch, end] : periods_) {
-      rows.push_back({escape_line_breaks(formatter_.client(watch)),
-                      watch_revision(watch.seq, watch.kind == store::WatchEvent::Kind::kWatch),
-                      end ? watch_revision(end->seq, watch_end_reason(*end) != "unknown") : "-",
-                      WatchFormatter::path(watch)});
+      const auto until = end ? watch_revision(end->seq, watch_end_reason(*end) != "unknown") : "-";
+      table.add(escape_line_breaks(formatter_.client(watch)),
+                watch_revision(watch.seq, watch.kind == store::WatchEvent::Kind::kWatch),
+                with_ends ? until : "", WatchFormatter::path(watch));
     }
-    print_watch_table(out, std::move(rows), with_ends);
+    print_watch_table(out, table);
   }
 
   WatchFormatter& formatter_;

@@ -284,14 +284,13 @@ class DetailsText {
     const store::StepList list = store::expand_steps(commit_.message);
     if (list.steps.empty() && list.unlisted_count == 0) return;
     paragraph({Colour::kBold, "Requests, in order:"});
-    std::size_t width = 0;
-    for (const store::StepTrailer& step : list.steps) width = std::max(width, step.verb.size());
+    Table verbs("{:<} ");
+    for (const store::StepTrailer& step : list.steps) verbs.add(step.verb);
     for (const store::StepTrailer& step : list.steps) {
       std::string text = labels_.path(commit_, step.path);
       if (!step.value.empty()) text += fmt::format(" = {}", step.value);
       if (!step.error.empty()) text += fmt::format(" ({})", step.error);
-      item({Colour::kCyan, fmt::format("    {:<{}} ", step.verb, width)},
-           {path_colour(step.path), text});
+      item({Colour::kCyan, "    " + verbs.line(step.verb)}, {path_colour(step.path), text});
     }
     if (list.unlisted_count != 0) {
       item({Colour::kDim, store::format_unlisted(list.unlisted_count) + " (not recorded)"});

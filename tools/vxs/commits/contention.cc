@@ -185,10 +185,10 @@ std::string describe_pair(const CollidingPair& pair) {
   return fmt::format("{} ({}, {})", text, pair.client, pair.other_client);
 }
 
-void write_contention(Output& out, const ContendedPath& row) {
+void write_contention(Output& out, const Table& table, const ContendedPath& row) {
   constexpr std::size_t kMaxPairs = 5;
   constexpr std::size_t kPathColumn = 34;
-  out.write(fmt::format("{:>9}  {:>10}  {:>9}  ", row.counts[0], row.counts[1], row.counts[2]));
+  out.write(table.line(row.counts[0], row.counts[1], row.counts[2]));
   write_hanging(out, {Colour::kCyan, row.label}, kPathColumn);
   const auto write_detail = [&](std::string text) {
     out.write(std::string(kPathColumn + 2, ' '));
@@ -220,14 +220,13 @@ Result<void> print_contention(Context& context, const reader::Repository& reposi
   if (rows.empty())
     return no_entries(repository, filter, query.no_matches + (note.empty() ? "" : "; " + note));
   if (limit != 0 && rows.size() > limit) rows.resize(limit);
-  if (!context.json()) {
-    write_line(context.out, {Colour::kBold, "CONFLICTS  OVERWRITES  SUSPECTED  PATH AND CLIENTS"});
-  }
+  const Table table("{CONFLICTS:>}  {OVERWRITES:>}  {SUSPECTED:>}  {PATH AND CLIENTS}");
+  if (!context.json()) write_heading(context.out, table);
   for (const ContendedPath& row : rows) {
     if (context.json()) {
       context.out.write(json_line("contention", contention_json(row)));
     } else {
-      write_contention(context.out, row);
+      write_contention(context.out, table, row);
     }
   }
   if (!note.empty()) note_search(context, note);

@@ -124,10 +124,10 @@ Result<void> write_matching_watches(Output& out, const reader::Repository& repos
   const auto name = [&](const WatchMatch& match) {
     return escape_line_breaks(formatter.client(match.watch));
   };
-  std::size_t width = 0;
-  for (const WatchMatch& match : found->matches) width = std::max(width, name(match).size());
+  Table names("{:<}  ");
+  for (const WatchMatch& match : found->matches) names.add(name(match));
   for (const WatchMatch& match : found->matches) {
-    out.write(Colour::kCyan, fmt::format("    {:<{}}  ", name(match), width));
+    out.write(Colour::kCyan, "    " + names.line(name(match)));
     out.write(WatchFormatter::path(match.watch));
     if (match.path_count > 1) out.write(Colour::kDim, fmt::format("  {} paths", match.path_count));
     out.write("\n");

@@ -179,6 +179,17 @@ void write_hanging(Output& out, const StyledText& line, std::size_t column) {
   }
 }
 
+void write_row(Output& out, const Table::Row& cells, const std::map<std::size_t, Colour>& colours) {
+  TerminalLine line(out);
+  for (std::size_t i = 0; i < cells.size(); ++i)
+    line.write(colours.contains(i) ? colours.at(i) : Colour::kNone, cells[i]);
+  out.write("\n");
+}
+
+void write_heading(Output& out, const Table& table) {
+  write_row(out, {table.heading()}, {{0, Colour::kBold}});
+}
+
 void Output::write_symbols(Colour colour, std::string_view symbols) {
   if (!colours_ || colour == Colour::kNone) return write_raw(symbols);
   buffer_.append(escape_sequence(colour)).append(symbols).append("\x1b[0m");

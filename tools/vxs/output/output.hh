@@ -11,11 +11,13 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "store/base/table.hh"
 #include "tools/vxs/output/pager.hh"
 
 namespace vxs::tools {
@@ -104,6 +106,11 @@ void write_line(Output& out, const StyledText& line);
 /// Like write_line(), for a line that already has `column` characters. Folds the text at the
 /// terminal's edge, and indents further lines to `column`.
 void write_hanging(Output& out, const StyledText& line, std::size_t column);
+
+/// Writes the padded cells of a table's row, truncated at the terminal's width. `colours` is
+/// indexed by column.
+void write_row(Output& out, const Table::Row& cells, const std::map<std::size_t, Colour>& colours);
+void write_heading(Output& out, const Table& table);
 
 /// Returns the number of columns that Output::write() needs for `text`, which has no newline or
 /// tab.
