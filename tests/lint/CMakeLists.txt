@@ -3,7 +3,8 @@ set(VXS_TIER lint)
 # The product's #include lines follow its libraries, and there are no cycles.
 vxs_add_test(check_layers COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/check-layers)
 
-# Only store/xen spells the paths of Xen's toolstacks and drivers.
+# Only store/xen spells the paths of Xen's toolstacks and drivers, and only store/base replaces files
+# and lays out tables.
 vxs_add_test(xen_paths COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/xen_paths_test.py)
 
 # Only the C++ code names, parses and formats the pool's keys in etcd.

@@ -1,6 +1,7 @@
 """Checks that only store/xen spells the paths of Xen's toolstacks and drivers.
 
 A string with a space in it is a message, and may mention them.
+Also checks that the product has no private copies of the helpers in store/base.
 """
 
 import pathlib
@@ -18,6 +19,34 @@ EXEMPT = (
 COMMENT_OR_STRING = re.compile(r"""//.*|(["'`])((?:\\.|[^\\])*?)\1""")
 XEN_PATH = re.compile(r"/(local|libxl|xapi|xenops)\b|/vm/|(\{\})?/?(error/)?(backend|device-model)/"
                       r"|(\{\}/)?(error/)?device/|/device/($|\{)")
+# For each helper: the sign of a private copy, examples, and the files that may match.
+HELPERS = {
+    "store/base/replace_file.hh": (
+        re.compile(r"\b(rename(at2?|_file)?|fsync|fdatasync)\(|\bofstream\b"),
+        ("std::rename(a, b)", "env.rename_file(a, b)", "::fsync(fd)"),
+        # The journal and the history have their own crash ordering.
+        ("store/base/", "store/journal/", "store/history/", "daemon/files/journal_files.cc",
+         # These move existing files, or create directories.
+         "daemon/history/history_storage.cc", "daemon/logging/trace_file.cc", "daemon/process/directories.cc",
+         "daemon/supervisor/protocol/handover.cc", "daemon/update/take_over.cc",
+         "replication/app/ha_directories.cc", "replication/copies/worker/copy.cc",
+         # The last private copy.
+         "replication/etcd/departures.cc")),
+    "store/base/table.hh": (
+        re.compile(r"width_? = std::max\(\w*width|format\(.*(\{:[<>][\d{].*){2}|(\{:[<>][\d{].*){3}"),
+        ("width = std::max(width, name.size());", 'kRow = "{:<20} {:>8} {:<{}}"'),
+        # These fold prose to the terminal's width.
+        ("tools/vxs/cli/help.cc", "tools/vxs/commands/blame.cc", "tools/vxs/commits/log_text.cc",
+         "tools/vxs/diagnosis/explanation.cc")),
+}
+
+
+def find_lines(matches, exempt):
+    files = [path.relative_to(ROOT) for top in PRODUCT for path in (ROOT / top).rglob("*")
+             if path.suffix in (".cc", ".hh", ".js")]
+    assert files
+    return [f"{file}:{number}" for file in files if not str(file).startswith(exempt)
+            for number, line in enumerate((ROOT / file).read_text().splitlines(), 1) if matches(line)]
 
 
 def spells_path(line):
@@ -32,12 +61,13 @@ class XenPathsTest(unittest.TestCase):
             self.assertFalse(spells_path(line), line)
 
     def test_product(self):
-        files = [path.relative_to(ROOT) for top in PRODUCT for path in (ROOT / top).rglob("*")
-                 if path.suffix in (".cc", ".hh", ".js")]
-        self.assertTrue(files)
-        found = [f"{file}:{number}" for file in files if not str(file).startswith(EXEMPT)
-                 for number, line in enumerate((ROOT / file).read_text().splitlines(), 1) if spells_path(line)]
-        self.assertFalse(found, "use store/xen/paths.hh or store/xen/place.hh")
+        self.assertFalse(find_lines(spells_path, EXEMPT), "use store/xen/paths.hh or store/xen/place.hh")
+
+    def test_no_private_helpers(self):
+        for header, (pattern, examples, exempt) in HELPERS.items():
+            for example in examples:
+                self.assertRegex(example, pattern)
+            self.assertFalse(find_lines(lambda line: pattern.search(line.partition("//")[0]), exempt), f"use {header}")
 
 
 if __name__ == "__main__":
