@@ -36,7 +36,7 @@ class BlameLines {
     for (const reader::BlamedNode& node : nodes) {
       for (const auto* const commit : {&node.value_change, &node.perms_change}) {
         date_ = std::max(date_, date_of(*commit));
-        seq_width_ = std::max(seq_width_, fmt::formatted_size("#{}", commit->seq()));
+        seq_width_ = std::max(seq_width_, fmt::format("#{}", commit->seq()).size());
       }
     }
     write_hanging(out_, {Colour::kBold, date_.empty() ? root_ : date_ + "  " + root_}, 0);

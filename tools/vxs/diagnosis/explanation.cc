@@ -190,7 +190,7 @@ class Explanation {
   void write_steps(const std::vector<Step>& steps) const {
     if (steps.empty()) return;
     // The author column gets the width that remains after the longest sequence number.
-    const std::size_t seq_width = fmt::formatted_size("  #{}", steps.back().stamp.seq);
+    const std::size_t seq_width = fmt::format("  #{}", steps.back().stamp.seq).size();
     const std::size_t max_author_width =
         kLineWidth - kStepIndent - (kSubjectWidth + 2) - (kStateWidth + 1) - seq_width;
     std::size_t author_width = 0;
