@@ -1,12 +1,19 @@
 """The base of the tests that need a private daemon and one client."""
 
-import subprocess
+from pathlib import Path
 
 from clients import Client
 from history import HistoryTest
 from programs import BUILD, Daemon
 
 DAEMON = BUILD / "daemon/vxenstored"
+
+
+def process_name(pid):
+    try:
+        return Path(f"/proc/{pid}/comm").read_text().strip()
+    except OSError:
+        return None
 
 
 class LiveHistoryTest(HistoryTest):
@@ -18,7 +25,10 @@ class LiveHistoryTest(HistoryTest):
         self.addCleanup(self.client.close)
 
     def daemon_pid(self):
-        return int(subprocess.check_output(["pgrep", "-x", "-P", str(self.supervisor.pid), "xenstored"]))
+        pid = self.supervisor.pid
+        children = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+        (daemon,) = (child for child in children if process_name(child) == "xenstored")
+        return int(daemon)
 
     def live_update(self):
         before = self.daemon_pid()

@@ -6,7 +6,8 @@ Its stand-in is a copy of this build with another version number.
 import re
 import unittest
 
-from simulated_host import BUILD, SimulatedHost, run
+from programs import BUILD, run
+from simulated_host import SimulatedHost
 from wire_client import Type
 
 ADVICE = r"(?s)older\s+than\s+([\d.]+),.*install\s+\1\s+and\s+run\s+'vxenstored-enable'"
