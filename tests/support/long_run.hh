@@ -26,7 +26,7 @@ Integer run_parameter(const char* variable, Integer value) {
 
 }  // namespace detail
 
-/// Returns `quick` if VXS_QUICK is 1, as in a plain tools/check, and otherwise `full`. The quick
+/// Returns `quick` if VXS_QUICK is 1, as in tools/check and CI, and otherwise `full`. The quick
 /// size must still exercise each kind of fault and assertion.
 template <typename Integer>
 Integer quick_or_full(Integer quick, Integer full) {

@@ -9,13 +9,13 @@
 namespace vxs::test {
 namespace {
 
-constexpr std::uint64_t kSchedulesInCi = 8'000;
+constexpr std::uint64_t kFullSchedules = 8'000;
 
 std::uint64_t schedule_count() {
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
   return support::run_size<std::uint64_t>(400);
 #else
-  return support::run_size(support::quick_or_full(kSchedulesInCi / 8, kSchedulesInCi));
+  return support::run_size(support::quick_or_full(kFullSchedules / 8, kFullSchedules));
 #endif
 }
 
@@ -54,7 +54,7 @@ TEST(Simulation, CheckerDetectsBrokenRules) {
     constexpr std::size_t kEnough = 3;
     std::size_t violations = 0;
     FaultSchedule schedule = base;
-    while (violations < kEnough && ++schedule.seed <= kSchedulesInCi) {
+    while (violations < kEnough && ++schedule.seed <= kFullSchedules) {
       violations += simulate(schedule).violation.empty() ? 0 : 1;
     }
     std::printf("%zu violations in %zu runs\n", violations,
