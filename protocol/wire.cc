@@ -49,12 +49,6 @@ std::string_view message_name(MessageType type) noexcept {
   return message_name(static_cast<std::uint32_t>(type));
 }
 
-bool is_request_type(std::uint32_t type) noexcept {
-  return type < kNames.size() && !kNames[type].empty() &&
-         type != static_cast<std::uint32_t>(MessageType::kWatchEvent) &&
-         type != static_cast<std::uint32_t>(MessageType::kError);
-}
-
 std::array<char, kHeaderSize> encode_header(const Header& header) noexcept {
   std::array<char, kHeaderSize> bytes;
   std::memcpy(bytes.data(), &header, kHeaderSize);

@@ -11,7 +11,7 @@
 namespace vxs::protocol {
 
 /// The message types from Xen's xs_wire.h. The `type` field of a received header may hold any other
-/// value; see is_request_type().
+/// value.
 enum class MessageType : std::uint32_t {
   kControl = 0,
   kDirectory = 1,
@@ -57,10 +57,6 @@ inline constexpr std::size_t kHeaderSize = 16;
 /// for an undefined type.
 [[nodiscard]] std::string_view message_name(MessageType type) noexcept;
 [[nodiscard]] std::string_view message_name(std::uint32_t type) noexcept;
-
-/// Returns true if a client may send this type. Returns false for WATCH_EVENT, ERROR, 20 and all
-/// values from 27 up, to which the daemon replies with ENOSYS (B0.1).
-[[nodiscard]] bool is_request_type(std::uint32_t type) noexcept;
 
 /// A frame header as it appears on the wire: four native-endian 32-bit words (A5). `type` is a
 /// plain integer because a client may send any value.

@@ -4,16 +4,7 @@
 
 #include <cstdio>
 
-#include "store/base/result.hh"
-
 namespace vxs::replication {
-
-Result<std::optional<StoreEntry>> find_store(Etcd& etcd, const std::string& name) {
-  const auto page = VXS_TRY(etcd.read(leader_request(name)));
-  const auto leader = VXS_TRY(parse_leader_reply(name, page));
-  if (!leader) return std::nullopt;
-  return StoreEntry{name, page.keys[0].revision, *leader};
-}
 
 Json store_json(const PoolStore& store) {
   const auto time = [](const std::string& text) {

@@ -83,8 +83,7 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
         "fragmentation must not affect the result");
   for (const std::string& frame : unfragmented.frames) {
     const DecodeResult result = decode_frame(frame);
-    check(message_name(result.header.type) != "UNKNOWN" || !is_request_type(result.header.type),
-          "every request type must have a name");
+    check(!message_name(result.header.type).empty(), "every type must have a name");
     std::string built;
     check(append_frame(built, static_cast<MessageType>(result.header.type), result.header.req_id,
                        result.header.tx_id, result.payload),

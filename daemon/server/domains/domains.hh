@@ -84,9 +84,6 @@ class Domains {
   [[nodiscard]] std::optional<ConnectionId> session_ended_by(
       const store::StateChange& change) const noexcept;
 
-  [[nodiscard]] const config::QuotaSettings& configured_quotas() const noexcept {
-    return configured_quotas_;
-  }
   /// Sets a quota's configured value, which applies to domains that do not override it.
   void configure(config::Quota quota, std::uint32_t value) noexcept {
     configured_quotas_[quota] = value;

@@ -23,8 +23,6 @@ struct GitFree {
 
 using GitOdb = std::unique_ptr<git_odb, GitFree<git_odb_free>>;
 using GitOdbObject = std::unique_ptr<git_odb_object, GitFree<git_odb_object_free>>;
-using GitTree = std::unique_ptr<git_tree, GitFree<git_tree_free>>;
-using GitBlob = std::unique_ptr<git_blob, GitFree<git_blob_free>>;
 
 /// Call this before opening an object database. Thread-safe. libgit2 is never shut down, because
 /// each initialisation also sets up TLS, which takes milliseconds and leaks memory in some

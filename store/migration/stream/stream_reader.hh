@@ -54,7 +54,6 @@ class StreamReader {
   [[nodiscard]] static tl::expected<StreamReader, StreamError> open(std::string_view stream);
 
   [[nodiscard]] Version version() const noexcept { return version_; }
-  [[nodiscard]] std::endian order() const noexcept { return order_; }
 
   /// Returns the next record. Its lists are valid until the next call, and its strings point into
   /// the stream. After End or an error, every call returns the same result. Errors: any Fault

@@ -29,8 +29,6 @@ class StreamWriter {
   /// Appends the stream header. `out` must outlive the writer.
   StreamWriter(std::string& out, Version version, std::endian order = std::endian::native);
 
-  [[nodiscard]] Version version() const noexcept { return version_; }
-
   [[nodiscard]] bool put(const Global& global);
   [[nodiscard]] bool put(const Connection& connection);
   /// Version 1 cannot store a depth, so the watch is written without it and fires at any depth.

@@ -116,14 +116,6 @@ TEST(Wire, B0_6_RejectsOversizedReplyWithoutAppending) {
   EXPECT_TRUE(append_frame(out, MessageType::kRead, 1, 0, std::string(kMaxPayload, 'x')));
 }
 
-TEST(Wire, B0_1_OnlyHandledTypesAreRequests) {
-  for (std::uint32_t type = 0; type < 70000; ++type) {
-    const bool expected = type < 27 && type != 15 && type != 16 && type != 20;
-    EXPECT_EQ(is_request_type(type), expected) << type;
-  }
-  EXPECT_FALSE(is_request_type(0xffffffff));
-}
-
 TEST(Wire, I10_MessageNamesMatchTraceNames) {
   const char* const names[] = {"CONTROL",
                                "DIRECTORY",

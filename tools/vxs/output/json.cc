@@ -34,22 +34,6 @@ std::string encode_base64(std::string_view bytes) {
   return text;
 }
 
-std::string decode_base64(std::string_view text) {
-  std::string bytes;
-  std::size_t group = 0;
-  unsigned bits = 0;
-  for (const char c : text) {
-    const std::size_t digit = kBase64Digits.find(c);
-    if (digit == std::string_view::npos) continue;
-    group = group << 6 | digit;
-    bits += 6;
-    if (bits < 8) continue;
-    bits -= 8;
-    bytes += static_cast<char>(group >> bits & 0xff);
-  }
-  return bytes;
-}
-
 void add_bytes(Json& json, const std::string& key, std::optional<std::string_view> bytes) {
   if (!bytes || is_utf8(*bytes)) {
     json[key] = or_null(bytes);

@@ -12,8 +12,6 @@ namespace vxs::tools {
 inline constexpr std::string_view kBase64Suffix = "_base64";
 
 [[nodiscard]] std::string encode_base64(std::string_view bytes);
-/// Ignores padding and any other character that is not a base64 digit.
-[[nodiscard]] std::string decode_base64(std::string_view text);
 
 /// Sets `key` to a client-supplied byte string, or to null. If the bytes are not valid UTF-8, `key`
 /// has U+FFFD in place of the invalid bytes and `key`_base64 has the exact bytes.

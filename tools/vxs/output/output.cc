@@ -30,8 +30,6 @@ std::string_view escape_sequence(Colour colour) {
       return "\x1b[32m";
     case Colour::kYellow:
       return "\x1b[33m";
-    case Colour::kBlue:
-      return "\x1b[34m";
     case Colour::kMagenta:
       return "\x1b[35m";
     case Colour::kCyan:

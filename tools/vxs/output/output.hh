@@ -22,17 +22,7 @@
 
 namespace vxs::tools {
 
-enum class Colour : std::uint8_t {
-  kNone,
-  kRed,
-  kGreen,
-  kYellow,
-  kBlue,
-  kMagenta,
-  kCyan,
-  kBold,
-  kDim
-};
+enum class Colour : std::uint8_t { kNone, kRed, kGreen, kYellow, kMagenta, kCyan, kBold, kDim };
 enum class ColourMode : std::uint8_t { kAuto, kAlways, kNever };
 
 /// Writes escaped text to a file descriptor, which it does not own. Not thread-safe.
