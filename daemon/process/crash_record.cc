@@ -10,6 +10,7 @@
 
 #include "daemon/config/runtime_directory.hh"
 #include "daemon/process/directories.hh"
+#include "store/base/clocks.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
@@ -24,9 +25,7 @@ std::string running_marker_path(const std::string& socket) {
 }
 
 Result<void> add_to_record(const std::string& path, std::string_view cause) {
-  const auto now = std::chrono::duration_cast<std::chrono::microseconds>(
-      std::chrono::system_clock::now().time_since_epoch());
-  if (const auto recorded = record_crash(path, now.count(), cause); !recorded)
+  if (const auto recorded = record_crash(path, unix_time_us(), cause); !recorded)
     return os_error("cannot write " + path, recorded.error());
   return {};
 }

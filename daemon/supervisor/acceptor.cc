@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "daemon/logging/spdlog.hh"
+#include "store/base/clocks.hh"
 #include "store/base/crash_point.hh"
 
 namespace vxs::supervisor {
@@ -22,12 +23,7 @@ constexpr std::chrono::milliseconds kMaxBackoff{1000};
 /// Used as the first client number. No earlier supervisor can have reached this number since boot,
 /// because a supervisor accepts fewer than a million connections per second. Names must be unique
 /// because a daemon may treat two descriptors with the same name as the same connection.
-std::uint64_t microseconds_since_boot() {
-  timespec now{};
-  ::clock_gettime(CLOCK_BOOTTIME, &now);
-  return static_cast<std::uint64_t>(now.tv_sec) * 1'000'000 +
-         static_cast<std::uint64_t>(now.tv_nsec) / 1000;
-}
+std::uint64_t microseconds_since_boot() { return static_cast<std::uint64_t>(since_boot_us()); }
 
 }  // namespace
 

@@ -23,6 +23,7 @@
 #include "daemon/process/lock_holder.hh"
 #include "daemon/process/pid_file.hh"
 #include "daemon/process/signals.hh"
+#include "store/base/clocks.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/error_text.hh"
 #include "store/base/plural.hh"
@@ -434,8 +435,7 @@ void Supervisor::record_crash(std::string_view cause) {
   constexpr std::size_t kMaxUnsavedCrashes = 1000;
   if (marked_socket_.empty()) return;
   if (unsaved_crashes_.size() == kMaxUnsavedCrashes) unsaved_crashes_.pop_front();
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  unsaved_crashes_.emplace_back(now / 1us, cause);
+  unsaved_crashes_.emplace_back(unix_time_us(), cause);
   if (const auto saved = save_crashes(); !saved)
     spdlog::warn("supervisor: {}; retrying later", saved.error().text());
 }

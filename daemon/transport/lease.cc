@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include <cerrno>
+#include "store/base/clocks.hh"
 
 namespace vxs::daemon {
 
@@ -37,11 +38,7 @@ Result<void> Lease::receive() {
   }
 }
 
-std::int64_t Lease::remaining_us() const noexcept {
-  timespec now{};
-  (void)::clock_gettime(CLOCK_BOOTTIME, &now);
-  return expiry_us_ - (std::int64_t{now.tv_sec} * 1'000'000 + now.tv_nsec / 1000);
-}
+std::int64_t Lease::remaining_us() const noexcept { return expiry_us_ - since_boot_us(); }
 
 void Lease::request(Seq last_seq) noexcept {
   if (requested_ == last_seq) return;

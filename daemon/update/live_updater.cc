@@ -15,6 +15,7 @@
 #include "daemon/update/build_elf_note.hh"
 #include "daemon/update/handover_to_stock.hh"
 #include "protocol/escape.hh"
+#include "store/base/clocks.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/result.hh"
 #include "store/base/version.hh"
@@ -148,10 +149,7 @@ void LiveUpdater::hand_over() {
         "command line is too long.");
   }
   VXS_CRASH_POINT("update-exec-sent");
-  timespec now{};
-  ::clock_gettime(CLOCK_MONOTONIC, &now);
-  const auto now_us =
-      static_cast<double>(now.tv_sec) * 1e6 + static_cast<double>(now.tv_nsec) / 1e3;
+  const auto now_us = static_cast<double>(clock_us(CLOCK_MONOTONIC));
   spdlog::info("live update: stopped in {:.1f} ms at #{}; handing over to the new binary",
                (now_us - static_cast<double>(marker->stopped_us)) / 1e3, marker->seq);
   logging::stop();

@@ -25,6 +25,7 @@
 #include "daemon/update/slot_stream.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/base/byte_size.hh"
+#include "store/base/clocks.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/result.hh"
 #include "store/journal/checkpoint/checkpoint.hh"
@@ -47,12 +48,7 @@ constexpr const char* kSetAsideDir = "set-aside";
 
 /// Returns a number for client-<n> that no supervisor has used since boot. Supervisors also start
 /// counting at the number of microseconds since boot.
-std::uint64_t first_client_number() {
-  timespec now{};
-  ::clock_gettime(CLOCK_BOOTTIME, &now);
-  return static_cast<std::uint64_t>(now.tv_sec) * 1'000'000 +
-         static_cast<std::uint64_t>(now.tv_nsec) / 1000;
-}
+std::uint64_t first_client_number() { return static_cast<std::uint64_t>(since_boot_us()); }
 
 class Takeover {
  public:

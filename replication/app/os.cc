@@ -9,6 +9,7 @@
 #include <ctime>
 
 #include "replication/vms/vm_entry.hh"
+#include "store/base/clocks.hh"
 
 namespace vxs::replication {
 namespace {
@@ -38,12 +39,7 @@ void Signals::unblock() noexcept {
   ::sigprocmask(SIG_UNBLOCK, &mask, nullptr);
 }
 
-Time now() noexcept {
-  timespec time{};
-  ::clock_gettime(CLOCK_BOOTTIME, &time);
-  return std::chrono::duration_cast<Time>(std::chrono::seconds(time.tv_sec) +
-                                          std::chrono::nanoseconds(time.tv_nsec));
-}
+Time now() noexcept { return Time(since_boot_us()); }
 
 std::string current_timestamp() { return format_timestamp(std::time(nullptr)); }
 

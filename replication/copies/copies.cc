@@ -12,6 +12,7 @@
 #include <csignal>
 #include <filesystem>
 
+#include "store/base/clocks.hh"
 #include "store/base/hash_combine.hh"
 #include "store/base/memory_file.hh"
 #include "store/base/text.hh"
@@ -20,10 +21,6 @@
 
 namespace vxs::replication {
 namespace {
-
-std::int64_t copy_clock_us() {
-  return std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
-}
 
 /// A daemon that has written the repository since the last worker makes the record obsolete.
 bool is_record_obsolete(const std::string& repository) {
@@ -90,7 +87,7 @@ bool has_redactions(const std::string& repository) {
 Result<SourceState> copy_state(const std::string& repository, const std::string& run_directory) {
   const auto record = store::read_copy_record(repository, run_directory);
   if (!record) return not_found("cannot find a copy in " + repository);
-  const std::int64_t age_us = record->current_us == 0 ? -1 : copy_clock_us() - record->current_us;
+  const std::int64_t age_us = record->current_us == 0 ? -1 : unix_time_us() - record->current_us;
   SourceState state = VXS_TRY(history_state(repository, age_us, record->max_age_seconds));
   state.is_copy = true;
   return state;
@@ -101,7 +98,7 @@ bool check_copy(const CopyOptions& options, const SourceState& source) {
   if (!record || (options.converges && is_record_obsolete(options.repository))) return true;
   if (std::ranges::count(record->stamps, '-' + source.stamp) != 0) return false;
   if (std::ranges::count(record->stamps, source.stamp) == 0) return true;
-  const std::int64_t now_us = copy_clock_us();
+  const std::int64_t now_us = unix_time_us();
   // A time in the future means that the clock was set back.
   if (source.age_us >= 0 &&
       (now_us - source.age_us > record->current_us || record->current_us > now_us)) {
@@ -123,7 +120,7 @@ bool needs_maintenance(const CopyOptions& options) {
       record->max_age_seconds == 0
           ? kHour
           : std::clamp<std::int64_t>(record->max_age_seconds / 8, 1, kHour);
-  return std::abs(copy_clock_us() - record->maintained_us) >= interval * kSecondUs;
+  return std::abs(unix_time_us() - record->maintained_us) >= interval * kSecondUs;
 }
 
 Result<CopyWorker> CopyWorker::start(std::vector<std::string> arguments, const Descriptor& stream) {

@@ -17,6 +17,7 @@
 #include "daemon/confinement/confinement.hh"
 #include "daemon/history/follower/publish_scheduler.hh"
 #include "store/base/byte_size.hh"
+#include "store/base/clocks.hh"
 #include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
 #include "store/base/version.hh"
@@ -48,12 +49,6 @@ constexpr unsigned kMaxImmediateRepairs = 3;
 constexpr int kRecordsPerBatch = 512;
 /// Number of unread records that take at least 0.1 s to process.
 constexpr Seq kLargeBacklog = 4000;
-
-/// Returns microseconds since the Unix epoch, the time base of journal records.
-std::int64_t wall_us() {
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  return std::chrono::duration_cast<std::chrono::microseconds>(now).count();
-}
 
 store::HistoryOptions writer_options(const pb::Task& task) {
   const pb::Follow& follow = task.follow();
@@ -520,7 +515,7 @@ Result<void> Follower::record_lost_repository(const store::HistoryWriter& writer
     return {};
   store::RepositoryFiles files(*env_, options_.repository, options_.sync);
   const store::MissingPeriod period{
-      .cause = LossCause::kReplaced, .end_us = wall_us(), .recorded_us = wall_us()};
+      .cause = LossCause::kReplaced, .end_us = unix_time_us(), .recorded_us = unix_time_us()};
   return store::record_missing_periods(files, {&period, 1});
 }
 
@@ -658,7 +653,7 @@ bool Follower::publish_if_due(store::HistoryWriter& writer, BatchResult batch_re
   const bool at_end = batch_result == BatchResult::kEnd;
   if (at_end && (is_final || !scheduler.has_unpublished())) {
     const auto written =
-        writer.flush_aggregate(is_final ? store::HistoryWriter::kShutdownTime : wall_us());
+        writer.flush_aggregate(is_final ? store::HistoryWriter::kShutdownTime : unix_time_us());
     if (!written) return fail(written.error());
     if (*written) scheduler.mark_unpublished();
   }

@@ -1,19 +1,10 @@
 #include "daemon/server/common/clock.hh"
 
-#include <ctime>
+#include "store/base/clocks.hh"
 
 namespace vxs::daemon {
-namespace {
 
-std::int64_t now_us(clockid_t id) {
-  timespec now{};
-  (void)clock_gettime(id, &now);
-  return now.tv_sec * std::int64_t{1'000'000} + now.tv_nsec / 1000;
-}
-
-}  // namespace
-
-std::int64_t SystemClock::wall_us() { return now_us(CLOCK_REALTIME); }
-std::int64_t SystemClock::monotonic_us() { return now_us(CLOCK_MONOTONIC); }
+std::int64_t SystemClock::wall_us() { return unix_time_us(); }
+std::int64_t SystemClock::monotonic_us() { return clock_us(CLOCK_MONOTONIC); }
 
 }  // namespace vxs::daemon

@@ -5,6 +5,7 @@
 #include <ctime>
 
 #include "daemon/process/host_info.hh"
+#include "store/base/clocks.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/history/format/commit_message.hh"
@@ -204,14 +205,9 @@ Result<EpochBoundary> boundary_at(ObjectStore& objects, const BranchHeads& heads
 }
 
 Result<AgeClock> read_clock(RepositoryFiles& files) {
-  const auto read = [](clockid_t id) -> std::int64_t {
-    timespec time{};
-    ::clock_gettime(id, &time);
-    return time.tv_sec * kSecondUs + time.tv_nsec / 1000;
-  };
   const auto saved = VXS_TRY(AgeClock::read(files));
-  AgeClock clock = saved.value_or(AgeClock(read(CLOCK_REALTIME)));
-  clock.advance({read(CLOCK_REALTIME), read(CLOCK_BOOTTIME), daemon::boot_id()});
+  AgeClock clock = saved.value_or(AgeClock(unix_time_us()));
+  clock.advance({unix_time_us(), since_boot_us(), daemon::boot_id()});
   return clock;
 }
 

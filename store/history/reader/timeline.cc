@@ -11,6 +11,7 @@
 #include <set>
 #include <utility>
 
+#include "store/base/clocks.hh"
 #include "store/history/format/clock.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/reader/commit_chain.hh"
@@ -258,8 +259,7 @@ class Timeline {
       if (!found.empty() && !is_named(found.front())) found.push_back(0);
       return found;
     }
-    const std::int64_t now_us =
-        std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+    const std::int64_t now_us = unix_time_us();
     const Position head = size() - 1, best = found.front();
     if (is_set_back(to_us_, now_us)) {
       // The head matches every future time, which is weaker evidence than a timestamp.

@@ -10,9 +10,11 @@
 #include <set>
 #include <string_view>
 
+#include "store/base/clocks.hh"
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/base/text.hh"
+#include "store/base/time_text.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/git/pack_merger.hh"
 
@@ -49,11 +51,7 @@ std::size_t size_tier(std::uint64_t bytes) noexcept {
 
 constexpr std::int64_t kGraceSeconds = std::chrono::seconds(PackCompactor::kGracePeriod).count();
 
-std::int64_t unix_seconds() {
-  return std::chrono::duration_cast<std::chrono::seconds>(
-             std::chrono::system_clock::now().time_since_epoch())
-      .count();
-}
+std::int64_t unix_seconds() { return unix_time_us() / kSecondUs; }
 
 /// Looks up a pack's deadline in a list of superseded packs, which has "<name> <deadline>" lines.
 std::optional<std::int64_t> find_deadline(std::string_view list, std::string_view name) {

@@ -7,6 +7,7 @@
 #include <utility>
 #include <variant>
 
+#include "store/base/clocks.hh"
 #include "store/history/format/clock.hh"
 #include "store/history/format/history_source.hh"
 #include "store/history/format/missing_periods.hh"
@@ -623,8 +624,7 @@ Result<void> CommitWriter::clear_shadow() {
 
 Result<void> CommitWriter::record_gap(LossCause cause, Seq first, Seq last, std::int64_t end_us) {
   // After a pause, this can be long after the end of the gap.
-  const std::int64_t now_us =
-      std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+  const std::int64_t now_us = unix_time_us();
   return record_missing_periods(files_, std::array{MissingPeriod{cause, first, last, 0, end_us,
                                                                  now_us, branches_.boot_id()}});
 }

@@ -7,6 +7,7 @@
 #include <utility>
 #include <variant>
 
+#include "store/base/clocks.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/history_source.hh"
@@ -144,15 +145,13 @@ void HistoryWriter::on_commit(BranchIndex branch, const ObjectId& commit, std::i
 
 std::int64_t HistoryWriter::now_us() const {
   if (options_.clock) return options_.clock() * kSecondUs;
-  return std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+  return unix_time_us();
 }
 
 AgeClock::Reading HistoryWriter::read_clocks() const {
   if (const auto& uptime = options_.uptime ? options_.uptime : options_.clock)
     return {now_us(), uptime() * kSecondUs, options_.boot_id};
-  timespec uptime{};
-  ::clock_gettime(CLOCK_BOOTTIME, &uptime);
-  return {now_us(), uptime.tv_sec * kSecondUs + uptime.tv_nsec / 1000, options_.boot_id};
+  return {now_us(), since_boot_us(), options_.boot_id};
 }
 
 std::int64_t HistoryWriter::last_time_us() const {

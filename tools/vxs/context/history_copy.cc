@@ -7,6 +7,7 @@
 #include <chrono>
 #include <utility>
 
+#include "store/base/clocks.hh"
 #include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
 #include "store/base/time_text.hh"
@@ -36,8 +37,7 @@ HistoryCopy HistoryCopy::read(const std::string& run_directory, std::string host
                               const client::HostCopy& found) {
   auto record =
       store::read_copy_record(found.directory, run_directory).value_or(store::CopyRecord());
-  const std::int64_t now_us =
-      std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+  const std::int64_t now_us = unix_time_us();
   // The record lags by a few seconds, but a silence cannot start before the last fetched change.
   if (record.current_us > 0 &&
       (!found.warning.empty() || now_us - record.current_us > kMaxFreshCopyAgeUs)) {

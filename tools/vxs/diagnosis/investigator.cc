@@ -6,6 +6,7 @@
 #include <chrono>
 #include <set>
 
+#include "store/base/clocks.hh"
 #include "store/base/numbers.hh"
 #include "store/base/time_text.hh"
 #include "store/history/reader/revision_lookup.hh"
@@ -74,8 +75,7 @@ Result<Investigator> Investigator::open(const Context& context,
   if (const auto& copy = context.source.copy()) end_us = std::max(end_us, copy->end_us());
   // The user of --repository knows that the history may be a copy.
   const bool is_copy = !common.repository.empty();
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  const std::int64_t now_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
+  const std::int64_t now_us = unix_time_us();
   const auto at_end = [&] {
     if (is_copy) return Investigator(common, repository, newest, end_us);
     if (is_current) return Investigator(common, repository, newest, std::max(end_us, now_us));

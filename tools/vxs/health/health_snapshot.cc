@@ -11,6 +11,7 @@
 #include "daemon/config/quota.hh"
 #include "daemon/process/file_system_probe.hh"
 #include "daemon/process/host_info.hh"
+#include "store/base/clocks.hh"
 #include "store/base/result.hh"
 #include "store/state/seq_jump.hh"
 #include "tools/vxs/context/daemon_state.hh"
@@ -99,8 +100,7 @@ bool state_dir_responds(const Location& location) {
 /// Completes a snapshot whose `location`, `journal_dir` and processes are set.
 void inspect_files(HealthSnapshot& health) {
   const Location& location = health.location;
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  health.time_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
+  health.time_us = unix_time_us();
   // The replicator listens on an HA store's socket, and the daemon has a socket of its own.
   const std::string crash_file = process::crash_record_path(
       health.is_ha_store()

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "store/base/byte_size.hh"
+#include "store/base/clocks.hh"
 #include "store/base/plural.hh"
 #include "store/base/time_text.hh"
 
@@ -28,8 +29,7 @@ std::string format_days(double days) {
 }  // namespace
 
 Result<HistoryReach> HistoryReach::measure(const Location& location) {
-  const std::int64_t now_us =
-      std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+  const std::int64_t now_us = unix_time_us();
   auto measured = VXS_TRY(reader::measure_history(location.history_dir, now_us));
   const reader::RetentionLimits configured{.max_size = location.history_max_bytes,
                                            .max_age_seconds = location.history_max_age.count(),
