@@ -11,6 +11,8 @@
 #include <cstring>
 #include <initializer_list>
 #include <string>
+#include "store/base/process_exit.hh"
+#include "store/base/subprocess.hh"
 
 namespace vxs::process {
 namespace {
@@ -22,19 +24,10 @@ constexpr char kFailed = 'F';
 constexpr const char* kModeVariable = "VXENSTORED_MODE";
 constexpr const char* kDaemonMode = "daemon";
 
-void write_all(int fd, std::string_view bytes) noexcept {
-  while (!bytes.empty()) {
-    const ssize_t written = ::write(fd, bytes.data(), bytes.size());
-    if (written < 0 && errno == EINTR) continue;
-    if (written <= 0) return;  // the reader has exited
-    bytes.remove_prefix(static_cast<std::size_t>(written));
-  }
-}
-
 void print_error(std::string_view text) noexcept {
-  write_all(STDERR_FILENO, "vxenstored: ");
-  write_all(STDERR_FILENO, text);
-  write_all(STDERR_FILENO, "\n");
+  (void)write_fully(STDERR_FILENO, "vxenstored: ");
+  (void)write_fully(STDERR_FILENO, text);
+  (void)write_fully(STDERR_FILENO, "\n");
 }
 
 std::string read_until_ready_or_eof(int fd) {
@@ -51,9 +44,7 @@ std::string read_until_ready_or_eof(int fd) {
 
 /// Reaps the daemon, for which this process is the subreaper, and describes how it terminated.
 std::string describe_exit() {
-  int status = 0;
-  while (::waitpid(-1, &status, 0) < 0 && errno == EINTR) {
-  }
+  const int status = reap_child(-1).value_or(0);
   if (WIFSIGNALED(status)) {
     return "the daemon was killed by signal " + std::to_string(WTERMSIG(status)) +
            " during start-up";
@@ -64,8 +55,7 @@ std::string describe_exit() {
 
 /// Runs in the original process: waits for the result of start-up and exits accordingly.
 [[noreturn]] void wait_as_parent(int from_daemon, pid_t first_child) {
-  while (::waitpid(first_child, nullptr, 0) < 0 && errno == EINTR) {
-  }
+  reap_child(first_child);
   const std::string message = read_until_ready_or_eof(from_daemon);
   if (!message.empty() && message.front() == kReady) ::_exit(EXIT_SUCCESS);
   print_error(message.empty() ? describe_exit() : message.substr(1));
@@ -125,13 +115,13 @@ Result<Startup> Startup::in_background() {
 void Startup::succeed() {
   if (!to_parent_) return;
   redirect_stdio_to_null();
-  write_all(to_parent_.get(), std::string_view(&kReady, 1));
+  (void)write_fully(to_parent_.get(), std::string_view(&kReady, 1));
   to_parent_.reset();
 }
 
 void Startup::fail(std::string_view text) {
   if (!to_parent_) return print_error(text);
-  write_all(to_parent_.get(), std::string(1, kFailed).append(text));
+  (void)write_fully(to_parent_.get(), std::string(1, kFailed).append(text));
   to_parent_.reset();
 }
 

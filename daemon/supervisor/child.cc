@@ -22,12 +22,7 @@
 namespace vxs::supervisor {
 namespace {
 
-std::string read_oom_score_adj() {
-  const Descriptor file(::open("/proc/self/oom_score_adj", O_RDONLY | O_CLOEXEC));
-  char text[32];
-  const ssize_t size = file ? ::read(file.get(), text, sizeof(text)) : -1;
-  return size > 0 ? std::string(text, static_cast<std::size_t>(size)) : std::string();
-}
+std::string read_oom_score_adj() { return read_text("/proc/self/oom_score_adj").value_or(""); }
 
 std::vector<std::pair<unsigned long, unsigned long>> read_limits() {
   std::vector<std::pair<unsigned long, unsigned long>> result;

@@ -19,6 +19,7 @@
 #include "daemon/logging/spdlog.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/numbers.hh"
+#include "store/base/packet.hh"
 
 namespace vxs::supervisor {
 namespace {
@@ -39,24 +40,8 @@ bool matches_own_pid(const std::string& pid) {
 
 /// Returns 0 on success, or an errno value.
 int send_datagram(int socket, const std::string& text, int fd) {
-  iovec part{const_cast<char*>(text.data()), text.size()};
-  alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int))> control{};
-  msghdr datagram{};
-  datagram.msg_iov = &part;
-  datagram.msg_iovlen = 1;
-  if (fd >= 0) {
-    datagram.msg_control = control.data();
-    datagram.msg_controllen = control.size();
-    cmsghdr* rights = CMSG_FIRSTHDR(&datagram);
-    rights->cmsg_level = SOL_SOCKET;
-    rights->cmsg_type = SCM_RIGHTS;
-    rights->cmsg_len = CMSG_LEN(sizeof(int));
-    std::memcpy(CMSG_DATA(rights), &fd, sizeof(int));
-  }
-  for (;;) {
-    if (::sendmsg(socket, &datagram, MSG_NOSIGNAL | MSG_DONTWAIT) >= 0) return 0;
-    if (errno != EINTR) return errno;
-  }
+  const auto sent = send_packet(socket, text, fd);
+  return sent ? 0 : sent.error();
 }
 
 }  // namespace
@@ -183,9 +168,6 @@ void ServiceManager::send_pending(const FindDescriptor& find) {
         VXS_CRASH_POINT("manager-notified");
         continue;
       case EAGAIN:
-      case ENOBUFS:
-      case ENOMEM:
-      case ETOOMANYREFS:
         return;
       case ECONNREFUSED:
       case ECONNRESET:

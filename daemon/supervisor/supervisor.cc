@@ -28,6 +28,7 @@
 #include "store/base/error_text.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
+#include "store/base/subprocess.hh"
 #include "store/base/unix_socket.hh"
 #include "store/base/version.hh"
 
@@ -61,10 +62,6 @@ bool has_connected_client(const KeptDescriptors& kept) {
   return std::ranges::any_of(kept.all(), [](const auto& entry) {
     return entry.first.starts_with(kClientPrefix) && is_connected(entry.second);
   });
-}
-
-int to_exit_code(int wait_status) {
-  return WIFSIGNALED(wait_status) ? 128 + WTERMSIG(wait_status) : WEXITSTATUS(wait_status);
 }
 
 std::string crash_cause(std::optional<int> wait_status) {
@@ -407,7 +404,7 @@ void Supervisor::handle_exit(pid_t pid, std::optional<int> known_status) {
     record_crash((watchdog_.has_aborted() ? "not responding, " : "") + crash_cause(known_status));
   if (!must_resume_shutdown(status) &&
       (stopping_ || !restartable || (status == 0 && !handover_invalid_))) {
-    exit_code_ = to_exit_code(status);
+    exit_code_ = shell_status(status);
     return;
   }
   if (is_ready() && Clock::now() - *ready_since_ >= kBackoffResetUptime) backoff_ = 0ms;

@@ -1,5 +1,5 @@
 // Sends and receives packets, each with at most one descriptor, on a SOCK_SEQPACKET Unix socket.
-// Neither function blocks.
+// send_packet() also suits a connected SOCK_DGRAM socket. Neither function blocks.
 #pragma once
 
 #include <cstddef>

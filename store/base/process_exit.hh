@@ -19,7 +19,7 @@ namespace vxs {
 void send_signal(const Descriptor& exit_fd, pid_t pid, int signal_number) noexcept;
 
 /// Waits for a child to exit and returns its waitpid() status. Returns nullopt if `pid` is not a
-/// child of this process. Async-signal-safe.
+/// child of this process. A `pid` of -1 selects any child. Async-signal-safe.
 std::optional<int> reap_child(pid_t pid) noexcept;
 
 }  // namespace vxs

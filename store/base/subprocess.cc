@@ -239,17 +239,34 @@ Result<Pipe> make_pipe() {
   return Pipe{Descriptor(fds[0]), Descriptor(fds[1])};
 }
 
+Result<void, int> write_fully(int fd, std::string_view bytes) noexcept {
+  while (!bytes.empty()) {
+    const ssize_t written = ::write(fd, bytes.data(), bytes.size());
+    if (written < 0 && errno != EINTR) return tl::unexpected(errno);
+    if (written > 0) bytes.remove_prefix(static_cast<std::size_t>(written));
+  }
+  return {};
+}
+
+Result<std::string, int> read_to_end(int fd) {
+  std::string bytes;
+  std::array<char, 64 << 10> chunk;
+  while (const ssize_t count = ::read(fd, chunk.data(), chunk.size())) {
+    if (count < 0 && errno != EINTR) return tl::unexpected(errno);
+    if (count > 0) bytes.append(chunk.data(), static_cast<std::size_t>(count));
+  }
+  return bytes;
+}
+
 Result<CapturedOutput> capture_output(Subprocess::Options options) {
   Pipe pipe = VXS_TRY(make_pipe());
   options.descriptors[STDOUT_FILENO] = pipe.write_end.get();
   Subprocess child = VXS_TRY(Subprocess::start(options));
   pipe.write_end.reset();
+  auto text = read_to_end(pipe.read_end.get());
+  if (!text) return os_error("cannot read the output of", options.arguments.front(), text.error());
   CapturedOutput output;
-  std::array<char, 4096> chunk{};
-  while (const ssize_t count = read_pipe(pipe, chunk.data(), chunk.size())) {
-    if (count < 0) return os_error("cannot read the output of", options.arguments.front(), errno);
-    output.text.append(chunk.data(), static_cast<std::size_t>(count));
-  }
+  output.text = std::move(*text);
   output.wait_status = child.wait();
   return output;
 }

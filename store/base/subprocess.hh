@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include <string_view>
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"
 
@@ -91,6 +92,11 @@ struct Pipe {
   Descriptor write_end;
 };
 [[nodiscard]] Result<Pipe> make_pipe();
+
+/// Writes all of `bytes` to a blocking descriptor. The error is an errno value.
+[[nodiscard]] Result<void, int> write_fully(int fd, std::string_view bytes) noexcept;
+/// Reads a blocking descriptor until the end of its input. The error is an errno value.
+[[nodiscard]] Result<std::string, int> read_to_end(int fd);
 
 struct CapturedOutput {
   int wait_status = 0;

@@ -20,6 +20,7 @@
 #include "store/base/error_text.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
+#include "store/base/subprocess.hh"
 #include "store/journal/checkpoint/checkpoint.hh"
 #include "store/migration/finalise_import.hh"
 #include "store/migration/import_state.hh"
@@ -85,17 +86,10 @@ Result<std::string> read_import_input(const std::string& path) {
     return invalid(
         "cannot read a binary stream from a terminal: redirect standard input or name a file");
   }
-  std::string bytes;
-  std::array<char, 64 << 10> chunk;
-  for (;;) {
-    const ssize_t count = ::read(STDIN_FILENO, chunk.data(), chunk.size());
-    if (count == 0) return bytes;
-    if (count > 0) {
-      bytes.append(chunk.data(), static_cast<std::size_t>(count));
-    } else if (errno != EINTR) {
-      return io_error(fmt::format("cannot read standard input: {}", std::strerror(errno)));
-    }
-  }
+  auto bytes = read_to_end(STDIN_FILENO);
+  if (!bytes)
+    return io_error(fmt::format("cannot read standard input: {}", std::strerror(bytes.error())));
+  return *std::move(bytes);
 }
 
 Result<migration::ImportResult> read_stream(const std::string& path, StateTree& state,

@@ -14,6 +14,7 @@
 #include <memory>
 
 #include "store/base/descriptor.hh"
+#include "store/base/subprocess.hh"
 #include "tools/vxs/context/context.hh"
 
 namespace vxs::tools {
@@ -51,15 +52,11 @@ Result<Descriptor> expand_input(Descriptor source, const std::string& name) {
   for (std::uint64_t total = 0;;) {
     const int count = ::gzread(file.get(), chunk.data(), chunk.size());
     if (count <= 0) break;
-    std::string_view rest(chunk.data(), static_cast<std::size_t>(count));
-    total += rest.size();
+    const std::string_view bytes(chunk.data(), static_cast<std::size_t>(count));
+    total += bytes.size();
     if (total > kMaxExpandedBytes) return io_error("cannot read " + name + ": it exceeds 4 GiB");
-    while (!rest.empty()) {
-      const ssize_t written = ::write(copy.get(), rest.data(), rest.size());
-      if (written < 0 && errno == EINTR) continue;
-      if (written < 0) return os_error("cannot write a temporary copy of", name, errno);
-      rest.remove_prefix(static_cast<std::size_t>(written));
-    }
+    if (const auto written = write_fully(copy.get(), bytes); !written)
+      return os_error("cannot write a temporary copy of", name, written.error());
   }
   const int read_errno = errno;
   int code = Z_OK;

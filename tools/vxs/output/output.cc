@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "store/base/numbers.hh"
+#include "store/base/subprocess.hh"
 #include "store/base/text.hh"
 
 namespace vxs::tools {
@@ -203,14 +204,8 @@ void Output::end_of_item() {
 }
 
 void Output::flush() {
-  std::string_view remaining = buffer_;
-  while (!remaining.empty() && is_open()) {
-    const ssize_t written = ::write(fd_, remaining.data(), remaining.size());
-    if (written >= 0) {
-      remaining.remove_prefix(static_cast<std::size_t>(written));
-    } else if (errno != EINTR) {
-      error_ = errno;
-    }
+  if (is_open()) {
+    if (const auto written = write_fully(fd_, buffer_); !written) error_ = written.error();
   }
   has_flushed_ |= !buffer_.empty();
   buffer_.clear();

@@ -14,6 +14,8 @@
 
 #include "store/base/descriptor.hh"
 #include "store/base/numbers.hh"
+#include "store/base/process_exit.hh"
+#include "store/base/subprocess.hh"
 #include "tools/vxs/web/event_handles.hh"
 
 namespace vxs::web {
@@ -43,14 +45,7 @@ std::optional<Address> parse_address(std::string_view text) {
 // child if this takes too long.
 [[noreturn]] void render_and_exit(int pipe, const std::function<std::string()>& render) {
   ::alarm(kRenderTimeoutSeconds);
-  const std::string body = render();
-  std::string_view remaining = body;
-  while (!remaining.empty()) {
-    const ssize_t written = ::write(pipe, remaining.data(), remaining.size());
-    if (written < 0 && errno != EINTR) ::_exit(1);
-    if (written > 0) remaining.remove_prefix(static_cast<std::size_t>(written));
-  }
-  ::_exit(0);
+  ::_exit(write_fully(pipe, render()) ? 0 : 1);
 }
 
 /// Calls `render` in a child process and returns the result, or "" if the child fails or times out.
@@ -63,16 +58,8 @@ std::string render_in_child(const std::function<std::string()>& render) {
   if (child < 0) return {};
   if (child == 0) render_and_exit(write_end.get(), render);
   write_end.reset();
-  std::string body;
-  std::array<char, 65536> buffer{};
-  for (;;) {
-    const ssize_t bytes_read = ::read(read_end.get(), buffer.data(), buffer.size());
-    if (bytes_read > 0) body.append(buffer.data(), static_cast<std::size_t>(bytes_read));
-    if (bytes_read == 0 || (bytes_read < 0 && errno != EINTR)) break;
-  }
-  int status = 0;
-  while (::waitpid(child, &status, 0) < 0 && errno == EINTR) {
-  }
+  const std::string body = read_to_end(read_end.get()).value_or("");
+  const int status = reap_child(child).value_or(0);
   return status == 0 ? body : std::string();
 }
 
