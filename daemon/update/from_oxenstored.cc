@@ -16,6 +16,7 @@
 #include <system_error>
 #include <utility>
 
+#include <fmt/format.h>
 #include "daemon/config/values.hh"
 #include "daemon/logging/log.hh"
 #include "daemon/logging/spdlog.hh"
@@ -131,12 +132,8 @@ bool has_directory_part(const store::Tree& tree) {
 // --- Resuming oxenstored -----------------------------------------------------
 
 std::string to_hex(std::string_view text) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
   std::string result;
-  for (const char c : text) {
-    result += kDigits[static_cast<unsigned char>(c) >> 4U];
-    result += kDigits[static_cast<unsigned char>(c) & 15U];
-  }
+  for (const char c : text) result += fmt::format("{:02x}", static_cast<unsigned char>(c));
   return result;
 }
 

@@ -18,12 +18,6 @@ constexpr std::array<std::string_view, 7> kStateNames{
 /// Starts every value of the leader key. The version covers all of a store's keys in etcd.
 constexpr std::string_view kFormatPrefix = "format=2 ";
 
-bool parse_number(std::string_view text, std::uint64_t& number) {
-  const auto parsed = parse_integer<std::uint64_t>(text);
-  if (parsed) number = *parsed;
-  return parsed.has_value();
-}
-
 bool parse_state(std::string_view text, LeaderKey::State& state) {
   const auto* const found = std::find(kStateNames.begin(), kStateNames.end(), text);
   if (found == kStateNames.end()) return false;
@@ -43,10 +37,10 @@ bool parse_field(std::string_view name, std::string_view value, LeaderKey& key) 
   if (name == "address") key.address = parse_address(value).value_or("");
   if (name == "successor") key.successor = value;
   if (name == "successor") return is_valid_name(value);
-  if (name == "term") return parse_number(value, key.term);
-  if (name == "heartbeat") return parse_number(value, key.heartbeat);
-  if (name == "ttl-ms") return parse_number(value, key.ttl_ms);
-  if (name == "seq") return parse_number(value, key.seq);
+  if (name == "term") return parse_into(value, key.term);
+  if (name == "heartbeat") return parse_into(value, key.heartbeat);
+  if (name == "ttl-ms") return parse_into(value, key.ttl_ms);
+  if (name == "seq") return parse_into(value, key.seq);
   if (name == "state") return parse_state(value, key.state);
   return true;
 }

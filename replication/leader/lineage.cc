@@ -13,13 +13,6 @@
 namespace vxs::replication {
 namespace {
 
-template <typename Integer>
-bool parse_into(std::string_view text, Integer& number) {
-  const auto parsed = parse_integer<Integer>(text);
-  if (parsed) number = *parsed;
-  return parsed.has_value();
-}
-
 bool parse_terms(std::string_view text, std::vector<Lineage::Term>& terms) {
   while (!text.empty()) {
     std::string_view fields = consume_until(text, ',');

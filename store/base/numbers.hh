@@ -30,6 +30,14 @@ template <std::integral Integer>
   return text.empty() ? value : std::nullopt;
 }
 
+/// Like parse_integer(), but stores the result in `number`. Changes nothing on failure.
+template <std::integral Integer>
+[[nodiscard]] bool parse_into(std::string_view text, Integer& number) noexcept {
+  const auto parsed = parse_integer<Integer>(text);
+  if (parsed) number = *parsed;
+  return parsed.has_value();
+}
+
 /// Like consume_integer(), for digits with an optional fraction, such as "1.5". The number must
 /// start with a digit and cannot have an exponent.
 [[nodiscard]] inline std::optional<double> consume_decimal(std::string_view& text) noexcept {

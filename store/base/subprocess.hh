@@ -7,9 +7,9 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
-#include <string_view>
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"
 

@@ -15,18 +15,6 @@ namespace {
 
 using protocol::ErrorCode;
 
-std::vector<std::string> throttle_reason_names(std::uint8_t reasons) {
-  std::vector<std::string> names;
-  const auto add = [&](ThrottleReason reason, std::string_view name) {
-    if ((reasons & reason) != 0) names.emplace_back(name);
-  };
-  add(kThrottleOutstanding, "outstanding");
-  add(kThrottleMemory, "memory");
-  add(kThrottleCredits, "credits");
-  add(kThrottleJournal, "journal");
-  return names;
-}
-
 client::DomainUsage domain_usage(const Account& account) {
   const auto& memory = account.memory();
   client::DomainUsage domain{.domid = account.owner().domid,

@@ -1,6 +1,7 @@
 #include "daemon/server/quotas/accounts.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <utility>
@@ -27,15 +28,7 @@ constexpr std::uint64_t kMaxSingleRequestRecordBytes = 2 * 4096 + 200;
 
 /// Formats a mask of ThrottleReason bits as a comma-separated list.
 std::string format_reasons(std::uint8_t reasons) {
-  std::string text;
-  const auto add = [&](ThrottleReason reason, std::string_view name) {
-    if ((reasons & reason) != 0) text.append(text.empty() ? "" : ", ").append(name);
-  };
-  add(kThrottleOutstanding, "outstanding");
-  add(kThrottleMemory, "memory");
-  add(kThrottleCredits, "credits");
-  add(kThrottleJournal, "journal");
-  return text;
+  return fmt::format("{}", fmt::join(throttle_reason_names(reasons), ", "));
 }
 
 std::uint64_t add_signed(std::uint64_t value, std::int64_t delta) noexcept {
@@ -515,6 +508,18 @@ void Accounts::trim_history_backlog(Seq seq) {
     history_bytes_ -= history_backlog_.front().bytes;
     history_backlog_.pop_front();
   }
+}
+
+std::vector<std::string> throttle_reason_names(std::uint8_t reasons) {
+  std::vector<std::string> names;
+  const auto add = [&](ThrottleReason reason, std::string_view name) {
+    if ((reasons & reason) != 0) names.emplace_back(name);
+  };
+  add(kThrottleOutstanding, "outstanding");
+  add(kThrottleMemory, "memory");
+  add(kThrottleCredits, "credits");
+  add(kThrottleJournal, "journal");
+  return names;
 }
 
 }  // namespace vxs::daemon

@@ -61,6 +61,8 @@ enum ThrottleReason : std::uint8_t {
   kThrottleCredits = 4,      ///< no conflict credits left; see charge_credit() (E13)
   kThrottleJournal = 8,      ///< exhausted its share of a nearly full journal
 };
+/// Returns the names of the ThrottleReason bits in a mask.
+[[nodiscard]] std::vector<std::string> throttle_reason_names(std::uint8_t reasons);
 
 /// Not thread-safe. Must be owned by a std::shared_ptr and must not outlive its Accounts.
 class Account final : public transactions::Limits, public std::enable_shared_from_this<Account> {

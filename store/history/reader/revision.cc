@@ -8,6 +8,7 @@
 
 #include "store/base/duration.hh"
 #include "store/base/numbers.hh"
+#include "store/base/text.hh"
 #include "store/base/time_text.hh"
 
 namespace vxs::store::reader {
@@ -15,13 +16,6 @@ namespace {
 
 constexpr std::size_t kCommitDigits = 40;
 constexpr std::string_view kDigits = "0123456789";
-
-/// Removes `prefix` from `text` if it is present.
-bool consume_prefix(std::string_view& text, std::string_view prefix) {
-  if (!text.starts_with(prefix)) return false;
-  text.remove_prefix(prefix.size());
-  return true;
-}
 
 bool consume_suffix(std::string_view& text, std::string_view suffix) {
   if (!text.ends_with(suffix)) return false;

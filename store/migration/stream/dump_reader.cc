@@ -26,21 +26,13 @@ bool read_number(const std::vector<std::string_view>& fields, std::size_t index,
   return number.has_value();
 }
 
-int hex_value(char c) noexcept {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-  return -1;
-}
-
 bool read_bytes(const std::vector<std::string_view>& fields, std::size_t index, std::string& out) {
   out.clear();
   if (index >= fields.size() || fields[index].size() % 2 != 0) return false;
   for (std::size_t i = 0; i < fields[index].size(); i += 2) {
-    const int high = hex_value(fields[index][i]);
-    const int low = hex_value(fields[index][i + 1]);
-    if (high < 0 || low < 0) return false;
-    out.push_back(static_cast<char>(high * 16 + low));
+    const auto byte = parse_integer<std::uint8_t>(fields[index].substr(i, 2), 16);
+    if (!byte) return false;
+    out.push_back(static_cast<char>(*byte));
   }
   return true;
 }
