@@ -35,12 +35,7 @@ class BasicWatchIndex {
   /// Calls visitor(WatchId) for each watch that a change to `path` triggers (D1, D2, D18).
   template <typename Visitor>
   void match(std::string_view path, Visitor&& visitor) const {
-    match(path, WatchTrie::Scope::kExactAndAncestors, visitor);
-  }
-  /// Like match(), but only for watches on `path` itself.
-  template <typename Visitor>
-  void match_exact(std::string_view path, Visitor&& visitor) const {
-    match(path, WatchTrie::Scope::kExact, visitor);
+    trie_.match(path, visit_id<std::remove_reference_t<Visitor>>, address(visitor));
   }
   /// Calls visitor(WatchId) for each watch that WatchTrie::match_above() finds.
   template <typename Visitor>
@@ -89,10 +84,6 @@ class BasicWatchIndex {
   template <typename Visitor>
   static bool visit_id(void* context, WatchTrie::Id id) {
     return invoke_visitor(*static_cast<Visitor*>(context), std::bit_cast<WatchId>(id));
-  }
-  template <typename Visitor>
-  void match(std::string_view path, WatchTrie::Scope scope, Visitor& visitor) const {
-    trie_.match(path, scope, visit_id<Visitor>, address(visitor));
   }
 
   WatchTrie trie_;

@@ -352,23 +352,21 @@ void WatchTrie::merge_down(Node* node) noexcept {
   link(parent, child);
 }
 
-void WatchTrie::match(std::string_view path, Scope scope, Visit visit, void* context) const {
+void WatchTrie::match(std::string_view path, Visit visit, void* context) const {
   if (path.empty()) return;
   const bool special = !path.starts_with('/');
   const Node* node = &root_of(path);
   std::string_view rest = strip_root(path);
   const std::uint32_t level = count_components(rest);
   for (;;) {
-    if (scope == Scope::kExactAndAncestors || rest.empty()) {
-      const std::uint32_t distance = level - node->level;
-      node->for_each([&](const Entry& entry) {
-        const bool has_depth = entry.depth != kNoDepth;
-        bool hit = !has_depth || distance <= entry.depth;
-        if (special)
-          hit = distance == 0 ? level > 1 || !has_depth : has_depth && distance <= entry.depth;
-        return !hit || visit(context, entry.id);
-      });
-    }
+    const std::uint32_t distance = level - node->level;
+    node->for_each([&](const Entry& entry) {
+      const bool has_depth = entry.depth != kNoDepth;
+      bool hit = !has_depth || distance <= entry.depth;
+      if (special)
+        hit = distance == 0 ? level > 1 || !has_depth : has_depth && distance <= entry.depth;
+      return !hit || visit(context, entry.id);
+    });
     if (rest.empty()) return;
     const Node* next = child(*node, rest);
     if (next == nullptr || !protocol::is_within(rest, next->label)) return;

@@ -22,11 +22,6 @@ namespace vxs::daemon {
 class WatchTrie {
  public:
   using Id = std::uint64_t;
-  /// Selects the watches that match() visits.
-  enum class Scope : std::uint8_t {
-    kExactAndAncestors,  ///< watches on the path or any of its ancestors (D1)
-    kExact,              ///< only watches on the path itself
-  };
   enum class Order : std::uint8_t { kChildrenFirst, kParentsFirst };
 
   WatchTrie();
@@ -51,7 +46,7 @@ class WatchTrie {
   /// Special paths (D18): "@name" triggers the watches on "@name" that have no depth. "@name/domid"
   /// triggers the watches on that exact path, and those on "@name" with a depth of at least 1.
   using Visit = bool (*)(void* context, Id id);
-  void match(std::string_view path, Scope scope, Visit visit, void* context) const;
+  void match(std::string_view path, Visit visit, void* context) const;
 
   /// Calls visit(context, id) once for each watch on one of `paths` or on an ancestor, regardless
   /// of its depth. The result of `visit` has the same meaning as for match().

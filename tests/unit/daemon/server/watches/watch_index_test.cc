@@ -24,11 +24,6 @@ class WatchIndexTest : public ::testing::Test {
     index_.match(path, [&ids](std::uint64_t id) { ids.push_back(id); });
     return ids;
   }
-  [[nodiscard]] std::vector<std::uint64_t> exact_matches(std::string_view path) const {
-    std::vector<std::uint64_t> ids;
-    index_.match_exact(path, [&ids](std::uint64_t id) { ids.push_back(id); });
-    return ids;
-  }
   [[nodiscard]] std::vector<std::string> subtree_matches(std::string_view path,
                                                          bool children_first) const {
     std::vector<std::string> found;
@@ -79,15 +74,6 @@ TEST_F(WatchIndexTest, D2_DepthOneOnRootMatchesOnlyRootAndChildren) {
   EXPECT_THAT(matches("/"), UnorderedElementsAre(1, 2));
   EXPECT_THAT(matches("/a"), ElementsAre(1));
   EXPECT_THAT(matches("/a/b"), IsEmpty());
-}
-
-TEST_F(WatchIndexTest, ExactMatchExcludesWatchesOnAncestors) {
-  index_.add("/a", {}, 1);
-  index_.add("/a/b", 0, 2);
-  EXPECT_THAT(exact_matches("/a/b"), ElementsAre(2));
-  EXPECT_THAT(exact_matches("/a"), ElementsAre(1));
-  EXPECT_THAT(exact_matches("/a/b/c"), IsEmpty());
-  EXPECT_THAT(exact_matches("/"), IsEmpty());
 }
 
 TEST_F(WatchIndexTest, D5_SubtreeMatchesWatchesStrictlyBelowRegardlessOfDepth) {
@@ -186,7 +172,6 @@ TEST_F(WatchIndexTest, D18_PlainSpecialEventsMatchWatchesWithoutDepth) {
   index_.add("@releaseDomain/5", {}, 4);
   index_.add("@introduceDomain", {}, 5);
   EXPECT_THAT(matches("@releaseDomain"), ElementsAre(1));
-  EXPECT_THAT(exact_matches("@releaseDomain"), ElementsAre(1));
   EXPECT_THAT(matches("@introduceDomain"), ElementsAre(5));
   EXPECT_THAT(matches("@other"), IsEmpty());
 }

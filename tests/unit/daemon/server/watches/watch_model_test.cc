@@ -90,15 +90,6 @@ RC_GTEST_PROP(WatchModel, D1_D2_D5_D18_MatchesReferenceModel, ()) {
     std::ranges::sort(got);
     RC_ASSERT(got == want);
 
-    want.clear();
-    got.clear();
-    for (const ModelWatch& watch : model) {
-      if (watch.path == path && model_matches(watch, path)) want.push_back(watch.id);
-    }
-    index.match_exact(path, [&got](std::uint64_t id) { got.push_back(id); });
-    std::ranges::sort(got);
-    RC_ASSERT(got == want);
-
     for (const bool children_first : {true, false}) {
       std::multimap<std::string, std::uint64_t> want_below;
       std::multimap<std::string, std::uint64_t> got_below;
