@@ -21,6 +21,12 @@ XEN_PATH = re.compile(r"/(local|libxl|xapi|xenops)\b|/vm/|(\{\})?/?(error/)?(bac
                       r"|(\{\}/)?(error/)?device/|/device/($|\{)")
 # For each helper: the sign of a private copy, examples, and the files that may match.
 HELPERS = {
+    "store/base/clocks.hh": (
+        re.compile(r"\bclock_gettime\(|system_clock::now\(\)\.time_since_epoch"),
+        ("::clock_gettime(CLOCK_BOOTTIME, &now);", "system_clock::now().time_since_epoch() / 1us"),
+        # These need nanoseconds, or handle a missing clock.
+        ("store/base/", "daemon/app/start_times.cc", "tools/vxs/health/health_snapshot.cc")),
+    "store/base/packet.hh": (re.compile(r"= SCM_RIGHTS;"), ("rights->cmsg_type = SCM_RIGHTS;",), ("store/base/",)),
     "store/base/replace_file.hh": (
         re.compile(r"\b(rename(at2?|_file)?|fsync|fdatasync)\(|\bofstream\b"),
         ("std::rename(a, b)", "env.rename_file(a, b)", "::fsync(fd)"),
