@@ -11,6 +11,7 @@
 #include <cstring>
 #include <initializer_list>
 #include <string>
+
 #include "store/base/process_exit.hh"
 #include "store/base/subprocess.hh"
 

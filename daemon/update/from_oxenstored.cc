@@ -1,6 +1,7 @@
 #include "daemon/update/from_oxenstored.hh"
 
 #include <fcntl.h>
+#include <fmt/format.h>
 #include <poll.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -16,7 +17,6 @@
 #include <system_error>
 #include <utility>
 
-#include <fmt/format.h>
 #include "daemon/config/values.hh"
 #include "daemon/logging/log.hh"
 #include "daemon/logging/spdlog.hh"
