@@ -30,8 +30,7 @@ vxs_library(vxs_fake_machine
     machine_ports.cc)
 set_target_properties(vxs_fake_machine PROPERTIES CXX_EXTENSIONS ON)
 
-# Well-behaved and malicious guest workloads. fake-guest runs one of them in a separate process.
+# Well-behaved and malicious guest workloads.
 vxs_test_library(vxs_guest_modes SOURCES guest_modes.cc LINK vxs_test_support)
-vxs_test_program(fake-guest SOURCES fake_guest.cc LINK vxs_guest_modes vxs_cli11)
 
 vxs_test_program(guest-relay SOURCES guest_relay.cc LINK vxs_test_support)

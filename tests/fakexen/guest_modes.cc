@@ -2,12 +2,10 @@
 
 #include <array>
 #include <cstdlib>
-#include <cstring>
 
 namespace vxs::fakexen {
 namespace {
 
-using support::encode;
 using support::FakeGuest;
 using support::Frame;
 using support::GuestPage;
@@ -16,47 +14,7 @@ using support::zstrings;
 
 constexpr uint32_t kReconnectFeature = 1;
 
-size_t corrupt_indices(GuestPage& page, std::mt19937_64& random) {
-  constexpr std::array kIndices{GuestPage::kReqCons, GuestPage::kReqProd, GuestPage::kRspCons,
-                                GuestPage::kRspProd};
-  const unsigned count = 1 + static_cast<unsigned>(random() % kIndices.size());
-  for (unsigned i = 0; i < count; ++i) {
-    // Half of the values are close to the current index, to provoke off-by-one errors.
-    const GuestPage::Field field = kIndices[random() % kIndices.size()];
-    const auto arbitrary = static_cast<uint32_t>(random());
-    const auto nearby = page.get(field) + static_cast<uint32_t>(random() % 2051) - 1025;
-    page.set(field, random() % 2 == 0 ? arbitrary : nearby);
-  }
-  return count * sizeof(uint32_t);
-}
-
-size_t write_noise(GuestPage& page, std::mt19937_64& random) {
-  constexpr size_t kPageBytes = 4096;
-  const size_t count = 1 + random() % kPageBytes;
-  for (size_t i = 0; i < count; ++i) {
-    page.bytes()[random() % kPageBytes] = static_cast<char>(random());
-  }
-  return count;
-}
-
-Frame make_overlong_frame(std::mt19937_64& random) {
-  return {static_cast<uint32_t>(random() % 30), 1, 0, std::string(4097 + random() % 4096, 'x')};
-}
-
-size_t send_without_reading(FakeGuest& guest, std::mt19937_64& random) {
-  const std::string path = "load/" + std::to_string(random() % 16);
-  std::string bytes = encode({support::kWrite, 1, 0, zstrings({path}) + std::string(1000, 'd')});
-  bytes += encode({support::kRead, 2, 0, zstrings({path})});
-  bytes += encode({support::kWatch, 3, 0, zstrings({"load", std::to_string(random() % 200)})});
-  return guest.send_some(bytes);
-}
-
 }  // namespace
-
-Frame BusyGuest::call(uint32_t type, const std::string& payload, uint32_t tx_id) {
-  ++requests_;
-  return guest_.call(type, payload, tx_id);
-}
 
 void BusyGuest::expect_ok(const Frame& reply, const char* request_name) {
   if (reply.is_error())
@@ -64,7 +22,7 @@ void BusyGuest::expect_ok(const Frame& reply, const char* request_name) {
 }
 
 void BusyGuest::verify_node(const std::string& key) {
-  const Frame reply = call(support::kRead, zstrings({key}));
+  const Frame reply = guest_.call(support::kRead, zstrings({key}));
   const auto expected = nodes_.find(key);
   const bool matches = expected == nodes_.end()
                            ? reply.error() == "ENOENT"
@@ -75,30 +33,30 @@ void BusyGuest::verify_node(const std::string& key) {
 void BusyGuest::run_watch() {
   const std::string path = random_key();
   const std::string token = std::to_string(random_());
-  expect_ok(call(support::kWatch, zstrings({path, token})), "WATCH");
+  expect_ok(guest_.call(support::kWatch, zstrings({path, token})), "WATCH");
   guest_.drain();
   nodes_[path] = random_value();
-  expect_ok(call(support::kWrite, zstrings({path}) + nodes_[path]), "WRITE");
+  expect_ok(guest_.call(support::kWrite, zstrings({path}) + nodes_[path]), "WRITE");
   bool received = false;
   for (const auto& event : guest_.drain()) {
     received = received || (event.path == path && event.token == token);
   }
   if (!received) throw WireError("no watch event for " + path);
-  expect_ok(call(support::kUnwatch, zstrings({path, token})), "UNWATCH");
+  expect_ok(guest_.call(support::kUnwatch, zstrings({path, token})), "UNWATCH");
 }
 
 void BusyGuest::run_transaction() {
-  const Frame start = call(support::kTransactionStart, zstrings({""}));
+  const Frame start = guest_.call(support::kTransactionStart, zstrings({""}));
   expect_ok(start, "TRANSACTION_START");
   const auto id = static_cast<uint32_t>(std::strtoul(start.payload.c_str(), nullptr, 10));
   std::map<std::string, std::string> written;
   for (unsigned i = random_below(4); i > 0; --i) {
     const std::string path = random_key();
     written[path] = random_value();
-    expect_ok(call(support::kWrite, zstrings({path}) + written[path], id), "WRITE");
+    expect_ok(guest_.call(support::kWrite, zstrings({path}) + written[path], id), "WRITE");
   }
   const bool commit = random_below(4) != 0;
-  const Frame end = call(support::kTransactionEnd, zstrings({commit ? "T" : "F"}), id);
+  const Frame end = guest_.call(support::kTransactionEnd, zstrings({commit ? "T" : "F"}), id);
   if (end.error() == "EAGAIN") return;  // another client changed an ancestor node
   expect_ok(end, "TRANSACTION_END");
   if (commit) written.merge(nodes_);
@@ -111,8 +69,8 @@ void BusyGuest::step() {
     case 0:
       return verify_node(path);
     case 1:
-      expect_ok(call(support::kWrite, zstrings({"busy"})), "WRITE");
-      call(support::kRm, zstrings({path}));
+      expect_ok(guest_.call(support::kWrite, zstrings({"busy"})), "WRITE");
+      guest_.call(support::kRm, zstrings({path}));
       nodes_.erase(path);
       return verify_node(path);
     case 2:
@@ -121,23 +79,24 @@ void BusyGuest::step() {
       return run_transaction();
     default:
       nodes_[path] = random_value();
-      expect_ok(call(support::kWrite, zstrings({path}) + nodes_[path]), "WRITE");
+      expect_ok(guest_.call(support::kWrite, zstrings({path}) + nodes_[path]), "WRITE");
       return verify_node(path);
   }
 }
 
-size_t abuse(FakeGuest& guest, Abuse kind, std::mt19937_64& random) {
+void corrupt_indices(FakeGuest& guest, std::mt19937_64& random) {
   GuestPage& page = guest.page();
-  if (kind == Abuse::kNoRead || kind == Abuse::kOverlong) {
-    const uint32_t queued_bytes = page.get(GuestPage::kReqProd) - page.get(GuestPage::kReqCons);
-    if (queued_bytes > support::kRingSize) return 0;  // an earlier attack corrupted the indices
-    return kind == Abuse::kNoRead ? send_without_reading(guest, random)
-                                  : guest.send_some(encode(make_overlong_frame(random)));
+  constexpr std::array kIndices{GuestPage::kReqCons, GuestPage::kReqProd, GuestPage::kRspCons,
+                                GuestPage::kRspProd};
+  const unsigned count = 1 + static_cast<unsigned>(random() % kIndices.size());
+  for (unsigned i = 0; i < count; ++i) {
+    // Half of the values are close to the current index, to provoke off-by-one errors.
+    const GuestPage::Field field = kIndices[random() % kIndices.size()];
+    const auto arbitrary = static_cast<uint32_t>(random());
+    const auto nearby = page.get(field) + static_cast<uint32_t>(random() % 2051) - 1025;
+    page.set(field, random() % 2 == 0 ? arbitrary : nearby);
   }
-  const size_t bytes =
-      kind == Abuse::kIndices ? corrupt_indices(page, random) : write_noise(page, random);
   guest.notify();
-  return bytes;
 }
 
 bool reconnect(FakeGuest& guest, std::chrono::milliseconds timeout) {

@@ -1,5 +1,5 @@
-// Guest workloads: a well-behaved guest that verifies its replies, and the attacks of a malicious
-// guest. Tests use them in-process or through the fake-guest program.
+// Guest workloads: a well-behaved guest that verifies its replies, and an attack by a malicious
+// guest.
 #pragma once
 
 #include <cstdint>
@@ -21,11 +21,8 @@ class BusyGuest {
   // Performs one random operation, which takes one to ten requests. Throws support::WireError on a
   // communication failure or an incorrect reply.
   void step();
-  // Returns the number of requests issued so far.
-  [[nodiscard]] uint64_t requests() const { return requests_; }
 
  private:
-  support::Frame call(uint32_t type, const std::string& payload, uint32_t tx_id = 0);
   void expect_ok(const support::Frame& reply, const char* request_name);
   void verify_node(const std::string& key);
   void run_watch();
@@ -39,19 +36,10 @@ class BusyGuest {
   support::FakeGuest& guest_;
   std::mt19937_64 random_;
   std::map<std::string, std::string> nodes_;
-  uint64_t requests_ = 0;
 };
 
-enum class Abuse {
-  kIndices,   // sets ring indices to arbitrary values
-  kOverlong,  // sends a header whose length exceeds the maximum payload size
-  kNoise,     // writes random bytes throughout the page
-  kNoRead,    // sets watches and requests large replies, but never reads the response ring
-};
-
-// Performs one attack and signals the event channel. Returns the number of bytes written to the
-// ring page.
-size_t abuse(support::FakeGuest& guest, Abuse kind, std::mt19937_64& random);
+// Sets some of the ring indices to arbitrary values, and signals the event channel.
+void corrupt_indices(support::FakeGuest& guest, std::mt19937_64& random);
 
 // Resets the ring with the reconnection handshake (A20 in docs/internals/conformance.md). Returns
 // false if the daemon does not advertise the feature or does not complete the handshake within

@@ -33,7 +33,7 @@ TEST_F(Rings, J1_XSA38_InvalidIndexDisablesOnlyThatRing) {
   std::mt19937_64 random(1);
   long disabled = 0;
   const auto attack = [&] {
-    fakexen::abuse(bad_guest(), fakexen::Abuse::kIndices, random);
+    fakexen::corrupt_indices(bad_guest(), random);
     if (bad_guest().wait_for_field(GuestPage::kError, 2, milliseconds(2))) ++disabled;
     fakexen::reconnect(bad_guest(), milliseconds(20));
   };
