@@ -46,7 +46,7 @@ vxs_add_test(bench_measures_baseline
   PROPERTIES PASS_REGULAR_EXPRESSION "empty-read-1.*[0-9] to [0-9]")
 
 vxs_add_test(bench_publish
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/publish_test.py RUNS benchmark)
+  PYTHON publish_test.py RUNS benchmark)
 
 # Verifies that a target can be missed.
 vxs_add_test(bench_targets_reject_c_xenstored

@@ -99,13 +99,17 @@ set(VXS_TEST_TIMEOUT 1500)
 include(${CMAKE_CURRENT_LIST_DIR}/cost.cmake)
 include(${CMAKE_CURRENT_LIST_DIR}/labels.cmake)
 
-# vxs_add_test(NAME COMMAND argument... [RUNS target...] [LABELS label...]
+# vxs_add_test(NAME {COMMAND | PYTHON} argument... [RUNS target...] [LABELS label...]
 #              [ENVIRONMENT name=value...] [PROPERTIES name value...])
 #
 # Registers a command with ctest. RUNS lists the targets that it needs, apart from the command
-# itself. Exit status 77 means that the test was skipped.
+# itself. Exit status 77 means that the test was skipped. PYTHON runs a script in the current source
+# directory.
 function(vxs_add_test name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "COMMAND;RUNS;LABELS;ENVIRONMENT;PROPERTIES")
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "COMMAND;PYTHON;RUNS;LABELS;ENVIRONMENT;PROPERTIES")
+  if(arg_PYTHON)
+    set(arg_COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/${arg_PYTHON})
+  endif()
   if(NOT VXS_TIER)
     message(FATAL_ERROR "cannot add the test ${name}: its directory does not set VXS_TIER")
   endif()

@@ -5,10 +5,10 @@ vxs_add_test(check_layers COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/check-layers)
 
 # Only store/xen spells the paths of Xen's toolstacks and drivers, and only store/base replaces files
 # and lays out tables.
-vxs_add_test(xen_paths COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/xen_paths_test.py)
+vxs_add_test(xen_paths PYTHON xen_paths_test.py)
 
 # Only the C++ code names, parses and formats the pool's keys in etcd.
-vxs_add_test(etcd_records COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/etcd_records_test.py)
+vxs_add_test(etcd_records PYTHON etcd_records_test.py)
 
 # No behaviour depends on the wording of a message, and no hint is lost.
 vxs_add_test(check_wording COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/check-wording)
@@ -20,26 +20,26 @@ vxs_add_test(conformance_doc COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/conformance
 vxs_add_test(docs_check COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/docs-check)
 
 # docs/reference/metrics.md lists every metric, problem and alert.
-vxs_add_test(metrics_doc COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/metrics_doc_test.py)
+vxs_add_test(metrics_doc PYTHON metrics_doc_test.py)
 
 # Third-party files have copyright entries, and the packaging files agree on the version.
-vxs_add_test(packaging COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/packaging_test.py)
+vxs_add_test(packaging PYTHON packaging_test.py)
 
 # Each sleep in a test states its reason, and the Python tests use the shared fixtures.
-vxs_add_test(sleeps COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/sleeps_test.py)
+vxs_add_test(sleeps PYTHON sleeps_test.py)
 
 # The summary of tools/check reports the skipped tests.
-vxs_add_test(run_ctest COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/run_ctest_test.py)
+vxs_add_test(run_ctest PYTHON run_ctest_test.py)
 
 # tools/check tests pools if it can, installs no service, and otherwise reports what is missing.
-vxs_add_test(check_setup COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/check_setup_test.py)
+vxs_add_test(check_setup PYTHON check_setup_test.py)
 
 # The scripts that run on a Xen host avoid the constructs that bash 4.2 lacks.
-vxs_add_test(old_bash COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/old_bash_test.py)
+vxs_add_test(old_bash PYTHON old_bash_test.py)
 
 # The quickstart needs no test library, shares its objects with tools/check and rejects old tools.
 vxs_add_test(quickstart_setup
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/quickstart_setup_test.py)
+  PYTHON quickstart_setup_test.py)
 
 # The release gate resumes and reports failures.
 vxs_add_test(gate COMMAND env PYTHONPATH=${PROJECT_SOURCE_DIR}/tests/gate

@@ -16,6 +16,6 @@ add_dependencies(copy-driver vxenstored-copy)
 foreach(suite Following Holders Limits Faults Crashes Random)
   string(TOLOWER ${suite} name)
   vxs_add_test(follow_${name}
-    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/follow_test.py ${suite}
+    PYTHON follow_test.py ${suite}
     RUNS copy-driver simulated_host)
 endforeach()

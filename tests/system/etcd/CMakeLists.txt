@@ -5,13 +5,13 @@ vxs_test_program(fake_vm
 
 # The commands in docs/how-to/pool.md, on simulated machines.
 vxs_add_test(pool_guide
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_guide_test.py Guide
+  PYTHON pool_guide_test.py Guide
   RUNS simulated_host vxenstored-replicate)
 
 # An administrator's procedures, in known dangerous orders and in random ones.
 function(vxs_procedures_test name)
   vxs_add_test(procedures_${name}
-    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/procedures_test.py ${ARGN}
+    PYTHON procedures_test.py ${ARGN}
     RUNS simulated_host vxenstored-replicate)
 endfunction()
 vxs_procedures_test(rejoin rejoin)
@@ -21,17 +21,17 @@ vxs_procedures_test(random_three_hosts --seed 344 --steps 6)
 vxs_procedures_test(random_four_hosts --seed 319 --steps 6)
 
 vxs_add_test(pool_replace_ca
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_guide_test.py NewCa
+  PYTHON pool_guide_test.py NewCa
   RUNS simulated_host vxenstored-replicate)
 
 # The hotplug script block-pool, and the wait for disk locks at boot.
 vxs_add_test(hotplug
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/hotplug_test.py
+  PYTHON hotplug_test.py
   RUNS vxenstored-replicate)
 
 foreach(part Migrations Clocks Stale Hosts)
   vxs_add_test(pool_queries.${part}
-    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_queries_test.py ${part}
+    PYTHON pool_queries_test.py ${part}
     RUNS simulated_host vxenstored-copy vxenstored-replicate vxs)
 endforeach()
 
@@ -39,7 +39,7 @@ endforeach()
 foreach(case pins long_journal expiry new_member no_longer_reaches was_away in_memory backup
     clients_record unreachable hung_worker withdrawn damaged_records)
   vxs_add_test(ha_history_${case}
-    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/ha_history_test.py -k ${case}
+    PYTHON ha_history_test.py -k ${case}
     RUNS simulated_host vxenstored-replicate)
 endforeach()
 
@@ -47,13 +47,13 @@ endforeach()
 foreach(case dead_host absent_holder reinstallation size_limit full_disk membership hung_transfer
              cut_off_from_etcd max_age memory faults only_a_host_needs_a_daemon)
   vxs_add_test(pool_copies_${case}
-    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pool_copies_test.py Copies.test_${case}
+    PYTHON pool_copies_test.py Copies.test_${case}
     RUNS simulated_host vxenstored-copy vxenstored-replicate)
 endforeach()
 
 # The disk locks with a hung file server, a hung daemon and a restored etcd.
 vxs_add_test(lock_faults
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/lock_faults_test.py
+  PYTHON lock_faults_test.py
   RUNS vxenstored vxenstored-replicate vxs)
 
 # Sets the system clock of one process back. vxs_preload_library() would define syscall() too.

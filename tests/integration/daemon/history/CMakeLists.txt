@@ -16,9 +16,9 @@ vxs_test(history_process_integration_test
 
 # The archive, clones and standby hosts follow a history that expires.
 vxs_add_test(history_followers
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/followers_test.py
+  PYTHON followers_test.py
   RUNS simulated_host)
 
 vxs_add_test(history_retention
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/retention_test.py
+  PYTHON retention_test.py
   RUNS simulated_host)

@@ -46,7 +46,7 @@ vxs_add_test(released_state
   RUNS other_boot vxenstored vxs)
 
 vxs_add_test(unsupported_release
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/releases/unsupported_test.py
+  PYTHON releases/unsupported_test.py
   RUNS simulated_host)
 
 vxs_preload_library(hang_before_ready releases/hang_before_ready.cc)

@@ -1,1 +1,1 @@
-vxs_add_test(enable_script COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/enable_test.py)
+vxs_add_test(enable_script PYTHON enable_test.py)

@@ -50,11 +50,11 @@ vxs_add_test(promtool_checks
   LABELS sanitize_long)
 
 vxs_add_test(missing_history
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/loss_causes_test.py
+  PYTHON loss_causes_test.py
   RUNS simulated_host)
 
 vxs_add_test(json_schema
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/json_schema_test.py
+  PYTHON json_schema_test.py
   RUNS scenario_test vxenstored vxs)
 if(TARGET vxenstored-replicate)
   add_dependencies(integration_tests vxenstored-replicate)
@@ -76,37 +76,37 @@ vxs_add_test(client_guide
   RUNS vxenstored vxs)
 
 vxs_add_test(xen_tables
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/xen_tables_test.py
+  PYTHON xen_tables_test.py
   RUNS vxenstored vxs)
 
 vxs_add_test(offline_web
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/offline_web_test.py
+  PYTHON offline_web_test.py
   RUNS vxs)
 
 vxs_add_test(saved_history
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/saved_history_test.py
+  PYTHON saved_history_test.py
   RUNS vxenstored vxs)
 
 vxs_add_test(clock_error
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/clock_error_test.py
+  PYTHON clock_error_test.py
   RUNS other_boot vxenstored vxs)
 
 vxs_add_test(source_choice
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/source_choice_test.py
+  PYTHON source_choice_test.py
   RUNS vxenstored vxs)
 
 vxs_add_test(other_host
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/other_host_test.py
+  PYTHON other_host_test.py
   RUNS simulated_host vxs)
 
 vxs_add_test(git_as_owner
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/git_as_owner_test.py
+  PYTHON git_as_owner_test.py
   RUNS vxs)
 
 vxs_add_test(leftovers
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/leftovers_test.py
+  PYTHON leftovers_test.py
   RUNS simulated_host)
 
 vxs_add_test(report_file
-  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/report_file_test.py
+  PYTHON report_file_test.py
   RUNS simulated_host vxs)
