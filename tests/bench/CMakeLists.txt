@@ -33,7 +33,7 @@ file(GLOB VXS_MICRO_BENCHMARKS CONFIGURE_DEPENDS micro_*.cc)
 foreach(source ${VXS_MICRO_BENCHMARKS})
   get_filename_component(name ${source} NAME_WE)
   vxs_executable(${name} SOURCES ${source}
-    LINK vxs_daemon vxs_history_writer vxs_test_journal benchmark::benchmark
+    LINK vxs_daemon vxs_history_writer vxs_test_journal vxs_test_support benchmark::benchmark
     benchmark::benchmark_main)
 endforeach()
 

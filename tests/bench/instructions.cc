@@ -33,6 +33,7 @@
 #include "tests/support/prerequisites.hh"
 #include "tests/support/processes.hh"
 #include "tests/support/shared_memory.hh"
+#include "tests/support/temp_dir.hh"
 
 namespace {
 
@@ -77,8 +78,8 @@ class ProfiledDaemon {
  public:
   explicit ProfiledDaemon(const std::filesystem::path& build)
       : process_(command(build)),
-        client_(connect_when_ready(process_, directory_.path() / "run" / "socket",
-                                   directory_.path() / "log")),
+        client_(connect_when_ready(process_, directory_.path() + "/run/socket",
+                                   directory_.path() + "/log")),
         pid_(std::to_string(vxs::support::daemon_of(process_.pid()))) {}
 
   [[nodiscard]] Client& client() { return client_; }
@@ -87,7 +88,7 @@ class ProfiledDaemon {
   Cost collect_cost() {
     ++dump_count_;
     Process dump(
-        Command{{"/usr/bin/vgdb", "--pid=" + pid_, "dump"}, {}, directory_.path() / "vgdb"});
+        Command{{"/usr/bin/vgdb", "--pid=" + pid_, "dump"}, {}, directory_.path() + "/vgdb"});
     if (!vxs::support::eventually([&] { return !dump.running(); },
                                   std::chrono::milliseconds(kDumpTimeoutMs))) {
       throw BenchError("timed out waiting for a callgrind dump");
@@ -96,7 +97,7 @@ class ProfiledDaemon {
   }
 
  private:
-  [[nodiscard]] std::string profile() const { return directory_.path() / "profile"; }
+  [[nodiscard]] std::string profile() const { return directory_.path() + "/profile"; }
 
   Command command(const std::filesystem::path& build) {
     Command command = vxenstored_command(directory_.path(), build);
@@ -176,7 +177,7 @@ class ProfiledDaemon {
     return {};
   }
 
-  ScratchDirectory directory_;
+  vxs::support::TempDir directory_{"/dev/shm"};  // Disk I/O must not affect the results.
   // Declared after directory_, so that it is killed before the directory is removed.
   Process process_;
   Client client_;

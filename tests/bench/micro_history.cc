@@ -4,14 +4,13 @@
 #include <benchmark/benchmark.h>
 
 #include <array>
-#include <cstdlib>
-#include <filesystem>
 #include <random>
 #include <stdexcept>
 #include <string>
 #include <vector>
 
 #include "store/history/writer/history_writer.hh"
+#include "tests/support/temp_dir.hh"
 
 namespace {
 
@@ -26,11 +25,10 @@ constexpr int kKeysPerDevice = 6;
 class Bench {
  public:
   explicit Bench(int domains) : domains_(domains) {
-    if (mkdtemp(directory_.data()) == nullptr) throw std::runtime_error("mkdtemp");
     const std::array entries{protocol::PermEntry{0, protocol::Access::kNone, 0}};
     perms_ = perm_table_.intern(entries);
     HistoryOptions options;
-    options.repository = directory_ + "/history.git";
+    options.repository = directory_.path() + "/history.git";
     options.host = "bench";
     options.boot_id = "00000000-0000-0000-0000-000000000000";
     options.sync = false;
@@ -49,13 +47,6 @@ class Bench {
     for (int domain = 1; domain <= domains; ++domain) add_domain(domain);
     publish();
   }
-  ~Bench() {
-    writer_.reset();
-    std::error_code ignored;
-    std::filesystem::remove_all(directory_, ignored);
-  }
-  Bench(const Bench&) = delete;
-  Bench& operator=(const Bench&) = delete;
 
   void write(std::string path, std::string value) {
     changes_.push_back({ChangeKind::kWrite, std::move(path), std::move(value)});
@@ -122,7 +113,7 @@ class Bench {
   }
 
   int domains_;
-  std::string directory_ = "/dev/shm/vxs-XXXXXX";
+  support::TempDir directory_{"/dev/shm"};
   std::unique_ptr<Env> env_ = make_posix_env();
   PermTable perm_table_;
   PermRef perms_;

@@ -2,7 +2,6 @@
 #include <benchmark/benchmark.h>
 #include <unistd.h>
 
-#include <cstdlib>
 #include <filesystem>
 #include <memory>
 #include <stdexcept>
@@ -13,30 +12,12 @@
 #include "store/journal/journal.hh"
 #include "store/journal/writer/open_journal.hh"
 #include "tests/support/store/local_tail.hh"
+#include "tests/support/temp_dir.hh"
 
 namespace {
 
 using namespace vxs;
 using namespace vxs::store;
-
-class Directory {
- public:
-  Directory() {
-    std::string pattern = "/dev/shm/vxs-bench-XXXXXX";
-    if (::mkdtemp(pattern.data()) == nullptr) throw std::runtime_error("mkdtemp");
-    path_ = pattern;
-  }
-  ~Directory() {
-    std::error_code ignored;
-    std::filesystem::remove_all(path_, ignored);
-  }
-  Directory(const Directory&) = delete;
-  Directory& operator=(const Directory&) = delete;
-  [[nodiscard]] const std::string& path() const { return path_; }
-
- private:
-  std::string path_;
-};
 
 struct TestStore {
   TestStore() : tree(stats, make_perms(0), make_perms(0), make_perms(0)) {}
@@ -50,7 +31,7 @@ struct TestStore {
   Tree tree;
 };
 
-JournalOptions options_for(const Directory& directory) {
+JournalOptions options_for(const support::TempDir& directory) {
   JournalOptions options;
   options.directory = directory.path();
   options.boot_id = "bench";
@@ -82,7 +63,7 @@ struct SampleWrite {
 };
 
 void append(benchmark::State& state) {
-  const Directory directory;
+  const support::TempDir directory("/dev/shm");
   const auto env = make_posix_env();
   TestStore test_store;
   auto options = options_for(directory);
@@ -109,7 +90,7 @@ void append(benchmark::State& state) {
 BENCHMARK(append);
 
 void append_and_tail(benchmark::State& state) {
-  const Directory directory;
+  const support::TempDir directory("/dev/shm");
   const auto env = make_posix_env();
   TestStore test_store;
   const auto journal = open_or_throw(*env, options_for(directory), test_store);
@@ -173,7 +154,7 @@ CheckpointMeta make_meta(Seq seq) {
 }
 
 void checkpoint_write(benchmark::State& state) {
-  const Directory directory;
+  const support::TempDir directory("/dev/shm");
   const auto env = make_posix_env();
   TestStore test_store;
   fill(test_store, state.range(0) / 61);
@@ -188,7 +169,7 @@ void checkpoint_write(benchmark::State& state) {
 BENCHMARK(checkpoint_write)->Arg(60'000)->Arg(600'000)->Unit(benchmark::kMillisecond);
 
 void checkpoint_load(benchmark::State& state) {
-  const Directory directory;
+  const support::TempDir directory("/dev/shm");
   const auto env = make_posix_env();
   TestStore test_store;
   fill(test_store, state.range(0) / 61);
@@ -211,7 +192,7 @@ void checkpoint_load(benchmark::State& state) {
 BENCHMARK(checkpoint_load)->Arg(60'000)->Arg(600'000)->Unit(benchmark::kMillisecond);
 
 void replay(benchmark::State& state) {
-  const Directory directory;
+  const support::TempDir directory("/dev/shm");
   const auto env = make_posix_env();
   const auto options = options_for(directory);
   {

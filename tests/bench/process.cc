@@ -8,8 +8,8 @@
 #include <chrono>
 #include <csignal>
 #include <cstdlib>
-#include <system_error>
 
+#include "store/base/c_strings.hh"
 #include "tests/bench/error.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/processes.hh"
@@ -52,25 +52,12 @@ pid_t fork_or_throw() {
   for (const char* name : {"XENSTORED_PATH", "NOTIFY_SOCKET"}) ::unsetenv(name);
   for (const auto& [name, value] : command.environment) ::setenv(name.c_str(), value.c_str(), 1);
   std::vector<std::string> arguments = command.arguments;
-  std::vector<char*> argv;
-  for (std::string& argument : arguments) argv.push_back(argument.data());
-  argv.push_back(nullptr);
+  const std::vector<char*> argv = c_strings(arguments);
   ::execv(argv.front(), argv.data());
   ::_exit(kExecFailed);
 }
 
 }  // namespace
-
-ScratchDirectory::ScratchDirectory(const std::string& parent) {
-  std::string name = parent + "/vxs-bench-XXXXXX";
-  if (::mkdtemp(name.data()) == nullptr) throw BenchError("cannot create a directory in " + parent);
-  path_ = name;
-}
-
-ScratchDirectory::~ScratchDirectory() {
-  std::error_code ignored;
-  std::filesystem::remove_all(path_, ignored);
-}
 
 Process::Process(const Command& command) : pid_(fork_or_throw()) {
   if (pid_ == 0) {

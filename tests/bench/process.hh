@@ -1,5 +1,5 @@
 #pragma once
-// Child processes and scratch directories for benchmarks.
+// Child processes for benchmarks.
 
 #include <sys/types.h>
 
@@ -11,20 +11,6 @@
 #include <vector>
 
 namespace vxs::bench {
-
-// A temporary directory that is removed recursively on destruction. The default parent is a tmpfs,
-// so that disk I/O does not affect the results.
-class ScratchDirectory {
- public:
-  explicit ScratchDirectory(const std::string& parent = "/dev/shm");
-  ~ScratchDirectory();
-  ScratchDirectory(const ScratchDirectory&) = delete;
-  ScratchDirectory& operator=(const ScratchDirectory&) = delete;
-  [[nodiscard]] const std::filesystem::path& path() const { return path_; }
-
- private:
-  std::filesystem::path path_;
-};
 
 struct Command {
   std::vector<std::string> arguments;  // The first element is the path of the program.

@@ -88,15 +88,15 @@ Client connect_when_ready(Process& process, const std::string& socket_path,
 Server::Server(const ServerOptions& options)
     : options_(options),
       state_(options.state_parent),
-      notify_socket_(directory_.path() / "notify"),
+      notify_socket_(directory_.path() + "/notify"),
       process_(start()),
-      control_(connect_when_ready(*process_, socket_path(), directory_.path() / "log")) {}
+      control_(connect_when_ready(*process_, socket_path(), directory_.path() + "/log")) {}
 
 Server::~Server() {
   if (options_.kind != ServerKind::kVxenstored) return;
   // As in vxenstored.service.
   process_->stop(SIGINT, static_cast<int>(kServerTimeout.count()));
-  support::expect_no_crash(support::contents(directory_.path() / "log"));
+  support::expect_no_crash(support::contents(directory_.path() + "/log"));
 }
 
 std::unique_ptr<Process> Server::start() const {
@@ -110,12 +110,12 @@ std::unique_ptr<Process> Server::start() const {
   switch (options_.kind) {
     case ServerKind::kStockC:
       support::require_xen_utils();
-      command.arguments = {run_stock, "c", directory_.path() / "run"};
+      command.arguments = {run_stock, "c", directory_.path() + "/run"};
       command.environment.emplace_back("FAKEXEN_LIB", library);
       break;
     case ServerKind::kStockOcaml:
       support::require_xen_utils();
-      command.arguments = {run_stock, "ocaml", directory_.path() / "run"};
+      command.arguments = {run_stock, "ocaml", directory_.path() + "/run"};
       command.environment.emplace_back("FAKEXEN_LIB", library);
       break;
     case ServerKind::kVxenstored:
@@ -123,14 +123,14 @@ std::unique_ptr<Process> Server::start() const {
       set_option(command, "--state-dir", state_directory());
       command.arguments.insert(command.arguments.end(), {"--backoff-max", "0ms"});
       command.environment.emplace_back("LD_PRELOAD", library);
-      command.environment.emplace_back("NOTIFY_SOCKET", directory_.path() / "notify");
+      command.environment.emplace_back("NOTIFY_SOCKET", directory_.path() + "/notify");
       command.environment.emplace_back("VXENSTORED_MANAGED", "1");
       break;
   }
   return std::make_unique<Process>(command);
 }
 
-std::string Server::log() const { return log_tail(directory_.path() / "log"); }
+std::string Server::log() const { return log_tail(directory_.path() + "/log"); }
 
 std::vector<pid_t> Server::processes() const { return process_tree(root_pid()); }
 
@@ -146,13 +146,13 @@ CpuTime Server::cpu() const {
 
 double Server::unpageable_bytes() const {
   const std::vector<pid_t> tree = processes();
-  const std::filesystem::path run = directory_.path() / "run";
+  const std::filesystem::path run = directory_.path() + "/run";
   // On a real host, the logs of the stock daemons are on disk.
   return private_bytes(tree) + memfd_bytes(tree) + file_bytes(run) - file_bytes(run / "log") +
          journal_bytes();
 }
 
-double Server::journal_bytes() const { return file_bytes(directory_.path() / "journal"); }
+double Server::journal_bytes() const { return file_bytes(directory_.path() + "/journal"); }
 
 std::string Server::status(const std::string& field) {
   const pid_t pid = serving_pid();

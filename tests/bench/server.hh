@@ -9,6 +9,7 @@
 #include "tests/bench/client.hh"
 #include "tests/bench/notify_socket.hh"
 #include "tests/bench/process.hh"
+#include "tests/support/temp_dir.hh"
 
 namespace vxs::bench {
 
@@ -45,8 +46,8 @@ class Server {
   ~Server();
 
   [[nodiscard]] const ServerOptions& options() const { return options_; }
-  [[nodiscard]] std::string socket_path() const { return directory_.path() / "run" / "socket"; }
-  [[nodiscard]] std::string machine_directory() const { return directory_.path() / "machine"; }
+  [[nodiscard]] std::string socket_path() const { return directory_.path() + "/run/socket"; }
+  [[nodiscard]] std::string machine_directory() const { return directory_.path() + "/machine"; }
   [[nodiscard]] std::string state_directory() const { return state_.path(); }
   // Returns the end of the daemon's log.
   [[nodiscard]] std::string log() const;
@@ -76,8 +77,8 @@ class Server {
   [[nodiscard]] std::unique_ptr<Process> start() const;
 
   ServerOptions options_;
-  ScratchDirectory directory_;
-  ScratchDirectory state_;
+  support::TempDir directory_{"/dev/shm"};  // Disk I/O must not affect the results.
+  support::TempDir state_;
   NotifySocket notify_socket_;
   std::unique_ptr<Process> process_;  // Stopped before the directories are removed.
   Client control_;

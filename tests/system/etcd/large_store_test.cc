@@ -13,6 +13,7 @@
 #include "tests/bench/server.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/long_run.hh"
+#include "tests/support/temp_dir.hh"
 #include "tests/support/wire_client.hh"
 #include "tests/system/etcd/etcd_cluster.hh"
 #include "tests/system/etcd/ha_host.hh"
@@ -28,17 +29,17 @@ std::uint64_t domain_count() { return support::run_size<std::uint64_t>(500); }
 
 // Bootstraps an HA store that contains `count` domains with 60 nodes each.
 void bootstrap_store(const EtcdCluster& etcd, std::uint64_t count) {
-  const bench::ScratchDirectory directory;
+  const support::TempDir directory("/dev/shm");
   const bench::Command command =
       bench::vxenstored_command(directory.path(), bench::default_build());
   bench::Process daemon(command);
-  const std::string socket = directory.path() / "run" / "socket";
+  const std::string socket = directory.path() + "/run/socket";
   bench::Client client = bench::connect_when_ready(daemon, socket, command.log);
   bench::write_domains(client, count);
   daemon.stop(SIGTERM, static_cast<int>(support::kDefaultTimeout.count()));
   const CompletedProcess result = run_program(replicate_command(
       etcd.addresses(), "a",
-      {"pool", "bootstrap", "ha", "--journal-dir", directory.path() / "journal"}));
+      {"pool", "bootstrap", "ha", "--journal-dir", directory.path() + "/journal"}));
   ASSERT_EQ(result.exit_code, 0) << result.err;
 }
 
