@@ -51,10 +51,10 @@ std::string stock_version() {
     const char* version = std::getenv("XEN_VERSION");
     return version != nullptr ? version : "unknown";
   }
-  const support::ShellResult query =
+  const CapturedOutput query =
       support::run_in_shell("owner=$(dpkg-query -S " + support::xen_program("xenstored") +
                             ") && dpkg-query -W -f '${Version}' ${owner%%:*}");
-  return query.wait_status == 0 ? query.output : "unknown";
+  return query.wait_status == 0 ? query.text : "unknown";
 }
 
 Command vxenstored_command(const std::filesystem::path& directory,

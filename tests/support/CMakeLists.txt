@@ -24,7 +24,6 @@ vxs_test_library(vxs_test_support
     processes.cc
     run_vxs.cc
     shared_memory.cc
-    shell.cc
     small_mount.cc
     stock_daemon.cc
     stock_host.cc

@@ -65,8 +65,8 @@ std::vector<std::string> build_environment(const Command& command) {
 ChildProcess::ChildProcess(const Command& command) : has_group_(command.is_group) {
   std::vector<std::string> arguments = command.argv;
   std::vector<std::string> environment = build_environment(command);
-  const std::vector<char*> argv = c_strings(arguments);
-  const std::vector<char*> envp = c_strings(environment);
+  std::vector<char*> argv = c_strings(arguments);
+  std::vector<char*> envp = c_strings(environment);
   int output = -1;
   if (!command.output.empty()) {
     output = open(command.output.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
@@ -74,9 +74,7 @@ ChildProcess::ChildProcess(const Command& command) : has_group_(command.is_group
   }
   const pid_t parent = getpid();
   pid_ = fork();
-  if (pid_ == 0)
-    exec_child(const_cast<char**>(argv.data()), const_cast<char**>(envp.data()), output, parent,
-               has_group_);
+  if (pid_ == 0) exec_child(argv.data(), envp.data(), output, parent, has_group_);
   const int error = errno;
   if (output >= 0) close(output);
   if (pid_ < 0) throw std::runtime_error(std::string("fork: ") + std::strerror(error));

@@ -12,6 +12,8 @@
 #include <stdexcept>
 #include <string_view>
 
+#include "store/base/text.hh"
+
 namespace vxs::test::preserved {
 namespace {
 
@@ -170,20 +172,13 @@ std::vector<DocumentedCrashPoint> parse_crash_point_list(const std::string& file
   if (!lines) throw std::runtime_error("cannot read " + file);
   std::vector<DocumentedCrashPoint> points;
   for (std::string line; std::getline(lines, line);) {
-    if (!line.starts_with("| `")) continue;
-    std::string cells[2];
-    std::size_t from = 1;
-    for (std::string& cell : cells) {
-      const std::size_t to = line.find('|', from);
-      if (to == std::string::npos) throw std::runtime_error(file + ": " + line);
-      cell = line.substr(from + 1, to - from - 2);
-      from = to + 1;
-    }
-    DocumentedCrashPoint point{.name = cells[0].substr(1, cells[0].size() - 2), .phase = {}};
-    const auto phase = kPhasesByName.find(cells[1]);
+    std::string_view row = line;
+    if (!consume_prefix(row, "| `")) continue;
+    const std::string name(consume_until(row, '`'));
+    consume_prefix(row, " | ");
+    const auto phase = kPhasesByName.find(row.substr(0, row.find(" |")));
     if (phase == kPhasesByName.end()) throw std::runtime_error(file + ": " + line);
-    point.phase = phase->second;
-    points.push_back(std::move(point));
+    points.push_back({.name = name, .phase = phase->second});
   }
   if (points.empty()) throw std::runtime_error(file + " lists no crash points");
   return points;

@@ -1,7 +1,6 @@
 #include "tests/support/frame_client.hh"
 
 #include <array>
-#include <iterator>
 #include <utility>
 
 namespace vxs::support {
@@ -122,12 +121,7 @@ void FrameClient::wait_for_event() {
   queue_event(*frame);
 }
 
-std::vector<Event> FrameClient::take_events() {
-  std::vector<Event> result(std::make_move_iterator(events_.begin()),
-                            std::make_move_iterator(events_.end()));
-  events_.clear();
-  return result;
-}
+std::vector<Event> FrameClient::take_events() { return std::exchange(events_, {}); }
 
 void FrameClient::drain_send() {
   drain_req_id_ = next_req_id_++;

@@ -8,7 +8,6 @@
 #include <compare>
 #include <cstdint>
 #include <cstring>
-#include <deque>
 #include <optional>
 #include <stdexcept>
 #include <string>
@@ -172,7 +171,7 @@ class FrameClient {
   uint32_t next_req_id_ = 1;
   uint32_t drain_req_id_ = 0;
   std::string input_;
-  std::deque<Event> events_;
+  std::vector<Event> events_;
 };
 
 }  // namespace vxs::support

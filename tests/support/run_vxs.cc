@@ -1,7 +1,6 @@
 #include "tests/support/run_vxs.hh"
 
 #include <pty.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <array>
@@ -9,6 +8,9 @@
 #include <cstdlib>
 #include <stdexcept>
 
+#include "store/base/c_strings.hh"
+#include "store/base/process_exit.hh"
+#include "store/base/subprocess.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
@@ -35,7 +37,7 @@ VxsResult run_vxs(const std::vector<std::string>& arguments,
   const auto status = child.wait(std::chrono::seconds(60));
   if (!status) throw std::runtime_error("vxs did not exit within 60 s");
   VxsResult run;
-  run.exit_code = WIFEXITED(*status) ? WEXITSTATUS(*status) : 128 + WTERMSIG(*status);
+  run.exit_code = shell_status(*status);
   run.out = support::contents(dir.path() + "/out");
   run.err = support::contents(dir.path() + "/err");
   return run;
@@ -43,10 +45,9 @@ VxsResult run_vxs(const std::vector<std::string>& arguments,
 
 VxsResult run_vxs_on_terminal(const std::vector<std::string>& arguments,
                               const std::map<std::string, std::string>& environment) {
-  const std::string binary = vxs_binary();
-  std::vector<char*> argv{const_cast<char*>(binary.c_str())};
-  for (const std::string& argument : arguments) argv.push_back(const_cast<char*>(argument.c_str()));
-  argv.push_back(nullptr);
+  std::vector<std::string> command = arguments;
+  command.insert(command.begin(), vxs_binary());
+  const std::vector<char*> argv = c_strings(command);
   int terminal = -1;
   const pid_t child = forkpty(&terminal, nullptr, nullptr, nullptr);
   if (child < 0) throw std::runtime_error("forkpty failed");
@@ -57,7 +58,7 @@ VxsResult run_vxs_on_terminal(const std::vector<std::string>& arguments,
     setenv("PAGER", "cat", 1);  // An interactive pager would wait for input.
     setenv("TZ", "UTC", 1);
     for (const auto& [name, value] : environment) setenv(name.c_str(), value.c_str(), 1);
-    execv(binary.c_str(), argv.data());
+    execv(argv.front(), argv.data());
     _exit(127);
   }
   VxsResult run;
@@ -66,9 +67,7 @@ VxsResult run_vxs_on_terminal(const std::vector<std::string>& arguments,
     run.out.append(chunk.data(), static_cast<std::size_t>(bytes_read));
   }
   close(terminal);
-  int status = 0;
-  waitpid(child, &status, 0);
-  run.exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+  run.exit_code = shell_status(reap_child(child).value());
   return run;
 }
 

@@ -44,15 +44,14 @@ class History : public Abuse {
   FakeGuest& bad_guest() { return guest(kBadDomid); }
 
   [[nodiscard]] std::string git(const std::string& arguments) {
-    return run_in_shell("git --git-dir " + daemon().history_dir() + ' ' + arguments + " 2>&1")
-        .output;
+    return run_in_shell("git --git-dir " + daemon().history_dir() + ' ' + arguments + " 2>&1").text;
   }
   [[nodiscard]] std::string vxs(const std::string& arguments) {
     const auto space = arguments.find(' ');
     return run_in_shell(required_env("VXS_BUILD_DIR") + "/tools/vxs " + arguments.substr(0, space) +
                         " --state-dir " + daemon().state_dir() + " --color never" +
                         (space == std::string::npos ? "" : arguments.substr(space)) + " 2>&1")
-        .output;
+        .text;
   }
   /// Returns true if any Git object contains `text`, including unreachable objects.
   bool in_git(const std::string& text) {
@@ -209,8 +208,7 @@ TEST_F(History, StoresTwoThousandByteNamesInGit) {
   EXPECT_EQ(test::fsck(daemon().history_dir()), "");
   const TempDir clone(support::scratch_parent());
   EXPECT_THAT(
-      run_in_shell("git clone -q " + daemon().history_dir() + ' ' + clone.path() + "/c 2>&1")
-          .output,
+      run_in_shell("git clone -q " + daemon().history_dir() + ' ' + clone.path() + "/c 2>&1").text,
       Not(HasSubstr("fatal")));
   EXPECT_TRUE(std::filesystem::exists(clone.path() + "/c/local"));
 }

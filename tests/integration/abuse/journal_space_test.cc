@@ -105,7 +105,7 @@ class JournalSpace : public Abuse {
             std::chrono::duration_cast<milliseconds>(steady_clock::now() - started).count()));
     const std::string log = run_in_shell("git --git-dir " + daemon().history_dir() +
                                          " log --author='<dom0@' --format=%B main")
-                                .output;
+                                .text;
     int missing = 0;
     for (int i = 1; i <= write_count_; ++i) {
       if (log.find("→" + counter_value(i) + '\n') == std::string::npos &&
@@ -118,7 +118,7 @@ class JournalSpace : public Abuse {
         << "dom0 did not cause the lag, so its commits must not be squashed";
     EXPECT_EQ(run_in_shell("git --git-dir " + daemon().history_dir() +
                            " log --grep='^gap: ' --format=%s main")
-                  .output,
+                  .text,
               "");
     EXPECT_EQ(rm(dom0(), kCounterPath), kOk);
   }

@@ -41,7 +41,7 @@ TEST_F(VxenstoredProcessTest, ContinuesTheAgedStore) {
   EXPECT_FALSE(client.call(kWrite, std::string("/aged/day") + '\0' + "181").is_error());
   ASSERT_EQ(daemon.terminate(), 0);
   const std::string git = "git --git-dir " + daemon.history_dir();
-  EXPECT_EQ(run_in_shell(git + " show pinned/aged:aged/day main:aged/day").output, "35\n181\n");
+  EXPECT_EQ(run_in_shell(git + " show pinned/aged:aged/day main:aged/day").text, "35\n181\n");
 }
 
 TEST_F(VxenstoredProcessTest, WritesFilesToPrivateDirectory) {

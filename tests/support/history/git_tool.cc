@@ -1,7 +1,6 @@
 #include "tests/support/history/git_tool.hh"
 
 #include <git2.h>
-#include <sys/wait.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -78,7 +77,7 @@ Output without_lock_errors(const Output& fsck) {
 
 Output shell(const std::string& command) {
   auto [status, text] = support::run_in_shell("exec 2>&1; " + command);
-  return {.status = WIFEXITED(status) ? WEXITSTATUS(status) : 128, .text = std::move(text)};
+  return {.status = shell_status(status), .text = std::move(text)};
 }
 
 Output git(const std::string& repository, const std::string& arguments) {

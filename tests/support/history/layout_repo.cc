@@ -1,6 +1,8 @@
 #include "tests/support/history/layout_repo.hh"
 
 #define OPENSSL_SUPPRESS_DEPRECATED  // The replacement API would link in all of OpenSSL.
+#include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <openssl/sha.h>
 
 #include <algorithm>
@@ -21,12 +23,7 @@ std::string sha256_hex(const std::string& text) {
   SHA256_Init(&context);
   SHA256_Update(&context, text.data(), text.size());
   SHA256_Final(digest, &context);
-  std::string hex;
-  for (const unsigned char byte : digest) {
-    hex += "0123456789abcdef"[byte >> 4];
-    hex += "0123456789abcdef"[byte & 15];
-  }
-  return hex;
+  return fmt::format("{:02x}", fmt::join(digest, ""));
 }
 
 std::string git_entry_name(const std::string& name) {
@@ -57,12 +54,7 @@ std::string meta_line(const std::string& git_name, const ModelNode& node,
 
 std::string escape_octets(const std::string& value) {
   std::string text;
-  for (const char c : value) {
-    const auto byte = static_cast<unsigned char>(c);
-    text += "\\x";
-    text += "0123456789abcdef"[byte >> 4];
-    text += "0123456789abcdef"[byte & 15];
-  }
+  for (const char c : value) text += fmt::format("\\x{:02x}", static_cast<unsigned char>(c));
   return text;
 }
 

@@ -18,10 +18,8 @@ StoreDump dump_tree(const store::Tree& tree) {
     DumpedNode& dumped = dump[std::string(path)];
     dumped.value = node.value();
     dumped.perms = perms_text(*node.perms());
-    std::string names;
-    (void)node.append_child_names(names, 0, node.child_names_bytes());
-    for (std::size_t at = 0; at < names.size(); at = names.find('\0', at) + 1) {
-      dumped.children.emplace_back(names.c_str() + at);
+    for (store::NodeCursor child(node); child; child.next()) {
+      dumped.children.emplace_back(child->name());
     }
     return true;
   });

@@ -131,7 +131,7 @@ TEST_P(RunDirectory, HoldsOnlyTheSocket) {
     ASSERT_EQ(::kill(static_cast<pid_t>(*status().pid), SIGKILL), 0);
     EXPECT_EQ(read(*client_, "/last"), last_value_);
   }
-  EXPECT_EQ(run_in_shell("cd /run && ls -A . " + directory).output,
+  EXPECT_EQ(run_in_shell("cd /run && ls -A . " + directory).text,
             is_private ? ".:\nprivate\n\n/run/private:\n.vxenstored\nsocket\n"
                        : ".:\nvxenstored\nxenstored\n\n/run/xenstored:\nsocket\n");
   supervisor.signal(SIGTERM);

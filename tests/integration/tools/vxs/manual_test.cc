@@ -114,9 +114,9 @@ TEST(ManualTest, EveryCommandHasExamplesAndNoParserInternals) {
 }
 
 std::string shell_output(const std::string& command) {
-  const support::ShellResult result = support::run_in_shell(command);
+  const CapturedOutput result = support::run_in_shell(command);
   EXPECT_EQ(result.wait_status, 0) << command;
-  return result.output;
+  return result.text;
 }
 
 /// Returns the Bash completions for word number `cursor` of `words`, using the daemon at `socket`.
