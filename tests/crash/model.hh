@@ -33,7 +33,6 @@ class Model {
 
   [[nodiscard]] const std::string& root() const { return root_; }
   [[nodiscard]] std::size_t size() const { return nodes_.size(); }
-  [[nodiscard]] bool has(const std::string& path) const { return nodes_.contains(path); }
   [[nodiscard]] const std::string* value(const std::string& path) const;
   // Returns the path of the nth descendant of the root (modulo their number), or "" if the root has
   // no children.

@@ -17,8 +17,6 @@ std::string effective_env(const Command& command, const std::string& name) {
 }  // namespace
 
 std::string fakexen_library() {
-  const char* from_env = std::getenv("FAKEXEN_LIB");
-  if (from_env != nullptr) return from_env;
   return required_env("VXS_BUILD_DIR") + "/tests/fakexen/libfakexen.so";
 }
 

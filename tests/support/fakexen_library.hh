@@ -7,8 +7,7 @@
 
 namespace vxs::support {
 
-// Returns $FAKEXEN_LIB, or else the path of the library in this build. Throws std::runtime_error if
-// VXS_BUILD_DIR is needed but not set.
+// Returns the path of this build's library. Throws std::runtime_error if VXS_BUILD_DIR is not set.
 std::string fakexen_library();
 
 // Disables ASan's link order check, which would reject a library that is preloaded ahead of the

@@ -21,7 +21,7 @@ class StockDaemon {
   //   created in `rundir`.
   // - `options` are appended to the command line.
   //
-  // The library is located through $FAKEXEN_LIB or $VXS_BUILD_DIR, and the run-stock script through
+  // The library is located through $VXS_BUILD_DIR, and the run-stock script through
   // $VXS_SOURCE_DIR. Throws std::runtime_error if a prerequisite is missing, or with the daemon's
   // output if it is not ready within kDefaultTimeout.
   static StockDaemon start_c(const std::string& rundir, const std::string& domains = "",

@@ -28,8 +28,6 @@ class ModelTree {
   // Returns true if the node at `path` differs in existence, value or permissions.
   [[nodiscard]] bool differs_at(const std::string& path, const ModelTree& other) const;
 
-  [[nodiscard]] bool contains(const std::string& path) const { return nodes_.contains(path); }
-
   // Returns the paths of all nodes in lexicographical order.
   [[nodiscard]] std::vector<std::string> paths() const;
 

@@ -52,7 +52,6 @@ class JournalBuilder {
     write(path, 0, file);
   }
   void remove(const std::string& name) { (void)env_.remove_file(directory_ + "/" + name); }
-  [[nodiscard]] std::uint64_t end() const { return end_; }
 
  private:
   void write(const std::string& path, std::uint64_t offset, std::string_view bytes) {

@@ -41,8 +41,6 @@ class HaHost {
   // Blocks all traffic to and from etcd and the other hosts until heal_partition() is called.
   void partition();
   void heal_partition();
-  // Returns the proxy through which the other hosts reach this one.
-  [[nodiscard]] TcpProxy& incoming() { return incoming_; }
 
  private:
   const std::string name_;
@@ -50,7 +48,7 @@ class HaHost {
   support::TempDir dir_;
   std::vector<std::unique_ptr<TcpProxy>> proxies_;
   const std::string listen_ = "127.0.0.1:" + std::to_string(free_port());
-  TcpProxy incoming_{listen_};
+  TcpProxy incoming_{listen_};  // The other hosts reach this one through it.
   bool is_partitioned_ = false;
   std::optional<support::ChildProcess> replicator_;
 };

@@ -41,9 +41,6 @@ bool same(const BranchLogEntry& a, const BranchLogEntry& b) {
 
 class BranchLogTest : public testing::Test {
  protected:
-  store::PermRef intern_perms(const std::vector<PermEntry>& entries) {
-    return table_.intern(entries);
-  }
   BranchLogEntry write_entry(TxId id, std::string_view path, std::string_view value) {
     return {.tx_id = id,
             .kind = Kind::kExecuted,

@@ -19,7 +19,6 @@ has_expected_users() {
     awk '/^Name/ { name = $2 } /^Uid/ { print name ":" $2 ":" $3 ":" $4 }' | sort | xargs |
     tee /dev/stderr)" = 'vxenstored:0:0:0 vxs-history:902:902:902 xenstored:901:901:901' ]
 }
-daemon_alive() { kill -0 "$(daemon_pid)" 2>/dev/null; }
 daemon_responds() { xs read / >/dev/null 2>&1; }
 start_daemon() {
   $daemon_command >/var/log/daemon.log 2>&1 </dev/null &
@@ -31,13 +30,6 @@ start_daemon() {
 
 start_consoled() {
   xenconsoled --log=guest --log-dir=/var/log/xen/console --pid-file=/run/xen/xenconsoled.pid
-}
-restart_consoled() {
-  local pid
-  pid=$(cat /run/xen/xenconsoled.pid)
-  kill "$pid"
-  within 10 not kill -0 "$pid" 2>/dev/null || kill -9 "$pid"
-  start_consoled
 }
 
 console_log() { echo "/var/log/xen/console/guest-$1.log"; }
