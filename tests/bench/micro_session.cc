@@ -36,19 +36,6 @@ class FakeClock final : public daemon::Clock {
   std::int64_t now_us_ = 1'000'000;
 };
 
-class NullObserver final : public daemon::Observer {
- public:
-  void request_in(const daemon::Peer&, const protocol::Header&, std::string_view) override {}
-  void message_out(logging::TraceDirection, const daemon::Peer&, const protocol::Header&,
-                   std::string_view) override {}
-  void object_event(bool, std::string_view, const void*) override {}
-  void usage_changed(DomId, std::string_view, std::uint64_t, std::int64_t) override {}
-  void rate_limited(DomId, std::string_view) override {}
-  void warn(std::string_view) override {}
-  void info(std::string_view) override {}
-  void error(std::string_view) override {}
-};
-
 /// The components of the daemon's main thread, with the given number of connected clients.
 class Host {
  public:
@@ -100,7 +87,7 @@ class Host {
   store::TreeStats stats_;
   test::FakeJournal journal_{test::FakeJournal::Mode::kImmediate};
   FakeClock clock_;
-  NullObserver observer_;
+  daemon::NullObserver observer_;
   transactions::Head head_;
   daemon::Domains domains_;
   daemon::EventLoop loop_;

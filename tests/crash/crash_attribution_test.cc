@@ -156,10 +156,7 @@ TEST_F(CrashAttribution, CountSurvivesRingResetAndEnablingClearsIt) {
     ASSERT_EQ(::kill(host_->supervisor_pid(), SIGSTOP), 0);
     arm();
     send_write(kTrigger);
-    ASSERT_TRUE(eventually([&] {
-      return support::contents("/proc/" + std::to_string(daemon) + "/stat").find(") Z") !=
-             std::string::npos;
-    }));
+    ASSERT_TRUE(eventually([&] { return support::process_state(daemon) == 'Z'; }));
     disarm();
     host_->resume_supervisor();
   };
@@ -232,10 +229,7 @@ TEST_F(CrashAttribution, ExternalKillsDoNotCount) {
       const pid_t daemon = host_->daemon_pid();
       arm(Effect::kStop);
       send_write(kTrigger);
-      ASSERT_TRUE(eventually([&] {
-        return support::contents("/proc/" + std::to_string(daemon) + "/stat").find(") T") !=
-               std::string::npos;
-      }));
+      ASSERT_TRUE(eventually([&] { return support::process_state(daemon) == 'T'; }));
       disarm();
       ::kill(daemon, signal);
       ::kill(daemon, SIGCONT);

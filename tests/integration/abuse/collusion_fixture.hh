@@ -168,9 +168,7 @@ class Collusion : public testing::Test {
   std::chrono::microseconds restart() {
     daemon_.kill_daemon();
     EXPECT_EQ(read(dom0_, "/"), "");
-    long nanoseconds = 0;
-    std::ifstream(fmt::format("/proc/{}/schedstat", daemon_.daemon_pid())) >> nanoseconds;
-    return std::chrono::microseconds(nanoseconds / 1000);
+    return read_schedstat(daemon_.daemon_pid()).cpu_time;
   }
   /// Returns the CPU time that the old and the new daemon use until the reply.
   microseconds live_update() {
