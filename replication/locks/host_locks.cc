@@ -281,7 +281,7 @@ Result<void> HostLocks::try_grant(const Attachment& attachment, const std::strin
 
 Result<void> HostLocks::detach(const Detachment& detachment, std::chrono::milliseconds timeout) {
   std::map<std::string, std::string> disks;  // by holder ID
-  const LocalLocks updated = VXS_TRY(update_local_locks(machine_, [&](LocalLocks& local) {
+  const auto remove_device = [&](LocalLocks& local) {
     for (LocalLock& lock : local.locks) {
       if (lock.devices.erase(detachment.device) == 0) continue;
       disks[lock.holder.id] = lock.disk;
@@ -291,7 +291,9 @@ Result<void> HostLocks::detach(const Detachment& detachment, std::chrono::millis
         lock.kept_until = std::chrono::steady_clock::now() + detachment.keep;
       }
     }
-  }));
+  };
+  const LocalLocks updated =
+      VXS_TRY(update_local_locks(machine_, remove_device, LockUpdate::kDetach));
   const auto tidy = [this](Holders& holders) -> Result<void> {
     const LocalLocks local = VXS_TRY(update_local_locks(machine_));
     tidy_holders(holders, machine_, local, nullptr);

@@ -141,7 +141,8 @@ LocalLocks new_lock_record(const Machine& machine, const LockFile& saved) {
 }
 
 Result<LocalLocks> update_lock_files(const Machine& machine,
-                                     const std::function<void(LocalLocks&)>& change) {
+                                     const std::function<void(LocalLocks&)>& change,
+                                     LockUpdate update) {
   std::error_code error;
   std::filesystem::create_directories(machine.state_dir,
                                       error);  // a failure causes a warning below
@@ -156,15 +157,20 @@ Result<LocalLocks> update_lock_files(const Machine& machine,
   const auto env = make_posix_env();
   const std::string path = machine.run_dir + "/attached";
   const LockFile attached = VXS_TRY(read_lock_file(*env, path));
-  const LockFile saved = VXS_TRY(read_lock_file(*env, machine.state_dir + "/saved"));
-  LocalLocks local =
-      attached.owner == machine.boot_id ? attached.record : new_lock_record(machine, saved);
   const std::string seen_path = machine.state_dir + "/last-seen";
-  const Observation seen = VXS_TRY(read_last_seen(*env, seen_path));
-  local.last_seen = seen;
   const std::string releases_path = machine.state_dir + "/releases";
-  const ReleaseList releases = VXS_TRY(read_release_file(*env, releases_path));
-  local.releases = releases;
+  const auto saved = read_lock_file(*env, machine.state_dir + "/saved");
+  const auto seen = read_last_seen(*env, seen_path);
+  const auto releases = read_release_file(*env, releases_path);
+  const bool is_new_boot = attached.owner != machine.boot_id;
+  if (is_new_boot || update != LockUpdate::kDetach) {
+    VXS_TRY(saved);
+    VXS_TRY(seen);
+    VXS_TRY(releases);
+  }
+  LocalLocks local = is_new_boot ? new_lock_record(machine, *saved) : attached.record;
+  if (seen) local.last_seen = *seen;
+  if (releases) local.releases = *releases;
 
   erase_unused(local);
   if (change) change(local);
@@ -175,13 +181,14 @@ Result<LocalLocks> update_lock_files(const Machine& machine,
     const auto replaced = replace_file(path, text);
     if (!replaced) return os_error("cannot write", path, replaced.error());
   }
-  if (local.last_seen != seen) {
-    const auto written = write_last_seen(*env, seen_path, local.last_seen, seen);
+  if (seen && local.last_seen != *seen) {
+    const auto written = write_last_seen(*env, seen_path, local.last_seen, *seen);
     if (!written) local.warning = written.error().text();
   }
   // A release must not be on disk while a saved lock that it has ended still is.
-  Result<void> stored = write_saved_locks(*env, machine, local, saved);
-  if (stored && local.releases != releases)
+  Result<void> stored = saved.and_then(
+      [&](const LockFile& before) { return write_saved_locks(*env, machine, local, before); });
+  if (stored && releases && local.releases != *releases)
     stored = write_state_file(*env, releases_path, format_releases(local.releases));
   if (!stored) local.warning = stored.error().text();
   return local;
@@ -212,8 +219,9 @@ const LocalLock* LocalLocks::find(const std::string& id) const {
 }
 
 Result<LocalLocks> update_local_locks(const Machine& machine,
-                                      const std::function<void(LocalLocks&)>& change) {
-  Result<LocalLocks> local = update_lock_files(machine, change);
+                                      const std::function<void(LocalLocks&)>& change,
+                                      LockUpdate update) {
+  Result<LocalLocks> local = update_lock_files(machine, change, update);
   if (!local) local.error().kind = Error::Kind::kDamaged;
   return local;
 }

@@ -71,12 +71,18 @@ struct LocalLocks {
   std::string warning;
 };
 
+enum class LockUpdate : std::uint8_t {
+  kNormal,  ///< fails if any file is damaged
+  kDetach,  ///< skips a damaged file in the state directory, because a detach is never repeated
+};
+
 /// Loads the record, calls `change` if it is not empty, and saves and returns the result. Creates
 /// the directories if necessary. Other processes and threads wait in the meantime, so `change` must
 /// not block. Locks that have no devices and are neither kept nor saved are deleted, both before
 /// and after the call. Every error is kDamaged, which sets it apart from an outage of etcd.
 [[nodiscard]] Result<LocalLocks> update_local_locks(
-    const Machine& machine, const std::function<void(LocalLocks&)>& change = {});
+    const Machine& machine, const std::function<void(LocalLocks&)>& change = {},
+    LockUpdate update = LockUpdate::kNormal);
 
 /// Reads the record in the run directory, which need not exist, without changing it.
 [[nodiscard]] Result<LocalLocks> read_local_locks(const std::string& run_dir);

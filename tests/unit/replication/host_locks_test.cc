@@ -374,6 +374,20 @@ TEST_F(PoolLock, DamagedOrUnreadableRecordBlocksLocksUntilItIsDeleted) {
   }
 }
 
+TEST_F(PoolLock, SaveSurvivesADamagedRecord) {
+  ASSERT_EQ(a.attach(), "");
+  for (const char* const name : {"/saved", "/last-seen", "/releases"}) {
+    const std::string path = a.machine.state_dir + name;
+    std::ofstream(path) << "garbage\n";
+    EXPECT_FALSE(a.save());
+    EXPECT_THAT(a.sync(), HasSubstr(path));
+    std::filesystem::remove(path);
+    EXPECT_EQ(a.sync(), "");
+    EXPECT_TRUE(update_local_locks(a.machine).value().locks.at(0).is_saved());
+    EXPECT_EQ(a.attach(kRestore), "");
+  }
+}
+
 TEST_F(PoolLock, DiscardedOrUnwrittenObservationIsNotDamage) {
   ASSERT_TRUE(update_local_locks(a.machine, [](LocalLocks& local) { local.last_seen = {}; }));
   EXPECT_EQ(a.sync(), "");
