@@ -23,8 +23,6 @@ namespace {
 constexpr std::size_t kMaxTimeCandidates = 8;
 /// How long a clock is assumed to run between a step and the adjacent commit.
 constexpr std::int64_t kStepMarginUs = 3600 * kSecondUs;
-/// An ordinary correction can be as long as a quiet night, so its jump must fit within minutes.
-constexpr std::int64_t kOrdinaryStepUs = 2 * (86'400 * kSecondUs), kExactFitUs = 300 * kSecondUs;
 /// Keeps the arithmetic on a forged timestamp from overflowing.
 constexpr std::int64_t kMaxTimestampUs = std::int64_t{1} << 59;
 
@@ -44,6 +42,12 @@ enum class Fit : std::uint8_t { kNone, kRough, kClose };
 Fit fit_of(std::int64_t pause_us, std::int64_t step_us) {
   if (std::abs(pause_us - step_us) <= step_us / 8) return Fit::kClose;
   return step_us < pause_us && pause_us <= 2 * step_us ? Fit::kRough : Fit::kNone;
+}
+
+/// Returns true if a pause after a step may be idle time after an ordinary correction, such as a
+/// quiet night. Only a fit within minutes rules that out.
+bool may_be_idle(std::int64_t pause_us, std::int64_t step_us) {
+  return step_us <= kSecondUs * 86'400 * 2 && std::abs(pause_us - step_us) > 300 * kSecondUs;
 }
 
 /// The timestamps of consecutive commits, which are numbered from the oldest.
@@ -199,7 +203,8 @@ class Timeline {
         const Fit behind = fit_of(length(pass), pass.step_us);
         if (ahead == behind) break;
         const Pair jump = ahead > behind ? previous : pass;
-        if (!skips_time(jump, pass.step_us)) unlikely_.push_back(jump.before);
+        const bool is_doubtful = behind > ahead && may_be_idle(length(jump), pass.step_us);
+        if (is_doubtful || !skips_time(jump, pass.step_us)) unlikely_.push_back(jump.before);
         if (behind > ahead) return;
       }
       pass.step_us = previous.step_us;
@@ -211,7 +216,6 @@ class Timeline {
   /// part of the pause that the step does not account for, which may be at either end.
   [[nodiscard]] bool skips_time(Pair jump, std::int64_t step_us) const {
     const std::int64_t idle_us = std::abs(length(jump) - step_us);
-    if (step_us <= kOrdinaryStepUs && idle_us > kExactFitUs) return false;
     return fit_of(length(jump), step_us) == Fit::kClose &&
            from_us_ - time(jump.before) >= idle_us && time(jump.after) - to_us_ >= idle_us;
   }

@@ -70,17 +70,27 @@ Result<std::deque<ActivityPart>> parts_in_range(const reader::Repository& reposi
   return parts;
 }
 
-/// Divides the range of `filter` into equal intervals. A bound that is not a time is replaced by
-/// the date at that end of `stamps`, which skips an unset clock if possible.
+/// Returns the period from the oldest of `stamps` to the newest, without an unset clock's dates. If
+/// many dates are outside it, one of its ends is misdated, so returns the period of all dates.
+std::pair<std::int64_t, std::int64_t> period_of(std::span<const store::IndexPart::Stamp> stamps) {
+  std::vector<std::int64_t> dates;
+  for (const auto [seq, time_us] : stamps) dates.push_back(time_us);
+  if (std::ranges::max(dates) >= store::kEarliestSetClockUs)
+    std::erase_if(dates, [](std::int64_t date) { return date < store::kEarliestSetClockUs; });
+  const auto is_outside = [&](std::int64_t date) {
+    return date < dates.back() || date > dates.front();
+  };
+  if (std::ranges::count_if(dates, is_outside) <= std::ssize(dates) / 4)
+    return {dates.back(), dates.front()};
+  return {std::ranges::min(dates), std::ranges::max(dates)};
+}
+
+/// Divides the range of `filter` into equal intervals. A bound that is not a time comes from
+/// `stamps`.
 std::vector<ActivityInterval> make_intervals(const reader::LogFilter& filter,
                                              std::span<const store::IndexPart::Stamp> stamps,
                                              std::uint64_t count) {
-  const auto is_set = [](const auto& stamp) { return stamp.time_us >= store::kEarliestSetClockUs; };
-  if (std::ranges::any_of(stamps, is_set)) {
-    while (!is_set(stamps.front())) stamps = stamps.subspan(1);
-    while (!is_set(stamps.back())) stamps = stamps.first(stamps.size() - 1);
-  }
-  const auto [first_us, last_us] = std::minmax(stamps.back().time_us, stamps.front().time_us);
+  const auto [first_us, last_us] = period_of(stamps);
   const std::int64_t from = filter.since_us.value_or(first_us);
   const std::int64_t to = std::max(from, filter.until_us.value_or(last_us));
   const std::int64_t width = (to - from) / static_cast<std::int64_t>(count) + 1;

@@ -141,6 +141,8 @@ TEST_F(TimelineTest, Bug_BriefErrorMakesOnlyABriefPeriodAmbiguous) {
   write_history({0, 20, 40 + kHour, 60, 1000, 2000, 3000, 4000});
   EXPECT_EQ(candidates(1500), Seqs{5});
   EXPECT_EQ(candidates(30 + kHour), (Seqs{7, 2}));
+  write_history({0, 600 + 8 * kHour, 1200, 3 * kHour, 6 * kHour, 9 * kHour});
+  EXPECT_EQ(candidates(4 * kHour), Seqs{4});
 }
 
 TEST_F(TimelineTest, Bug_QuietNightIsNotAJumpOfTheClock) {

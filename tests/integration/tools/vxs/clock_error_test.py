@@ -74,6 +74,12 @@ class ClockErrorTest(unittest.TestCase):
         for command in "restore /x --at {}", "pin add incident {}":
             self.assertRegex(self.vxs(command, 4000).stderr, "cannot select.*ambiguous")
 
+    def test_top_time_covers_a_history_that_starts_with_a_wrong_date(self):
+        for hours in 8, *range(10):
+            self.set_clock(hours * HOUR)
+            self.client.call(Type.WRITE, "/x", hours)
+        self.assertEqual(self.column("commit_count", "top time /x --intervals 2"), [5, 6])
+
     def test_years_ahead(self):
         self.check(50_000 * HOUR)
 
