@@ -42,6 +42,10 @@ constexpr Prefix kRedirects[] = {
 // Returns `path` with any redirection applied.
 std::string redirect_path(const char* path) {
   const std::string_view view(path);
+  // The oxenstored of Xen 4.20 loads its plugins from this path, even if it was only unpacked.
+  if (view.starts_with("/usr/lib/xen-") && view.find("/ocaml/") != std::string_view::npos) {
+    if (const char* root = std::getenv("FAKEXEN_ROOT")) return std::string(root).append(view);
+  }
   const char* rundir = std::getenv("FAKEXEN_RUNDIR");
   if (rundir == nullptr) return std::string(view);
   for (const Prefix& prefix : kRedirects) {
@@ -51,13 +55,6 @@ std::string redirect_path(const char* path) {
     return std::string(rundir).append(prefix.to).append(suffix);
   }
   return std::string(view);
-}
-
-// The oxenstored of Xen 4.20 lists and loads its plugins at their installed path, even if its
-// package was only unpacked in FAKEXEN_ROOT.
-std::string redirect_plugin(const std::string& path) {
-  const char* root = std::getenv("FAKEXEN_ROOT");
-  return root != nullptr && path.starts_with("/usr/lib/xen-") ? root + path : path;
 }
 
 // Callers keep the result, because the benchmark would charge each lookup to the daemon.
@@ -158,12 +155,12 @@ FILE* fopen64(const char* path, const char* mode) {
 
 DIR* opendir(const char* path) {
   static const auto real = real_function<DIR*(const char*)>("opendir");
-  return real(redirect_plugin(path).c_str());
+  return real(redirect_path(path).c_str());
 }
 
 void* dlopen(const char* path, int flags) noexcept {
   static const auto real = real_function<void*(const char*, int)>("dlopen");
-  return real(path == nullptr ? nullptr : redirect_plugin(path).c_str(), flags);
+  return real(path == nullptr ? nullptr : redirect_path(path).c_str(), flags);
 }
 
 int mkdir(const char* path, mode_t mode) noexcept {

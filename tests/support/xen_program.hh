@@ -26,4 +26,9 @@ inline std::string xen_program(const std::string& name) {
 /// Skips the test unless those programs are available.
 inline void require_xen_utils() { (void)xen_program("xenstored"); }
 
+/// Skips the test unless they are installed, together with Xen's scripts.
+inline void require_installed_xen_utils() {
+  if (!xen_program("xenstored").starts_with("/usr/lib/")) missing_package("xen-utils");
+}
+
 }  // namespace vxs::support

@@ -43,7 +43,7 @@ using support::contents;
 class DebianHost : public ::testing::Test {
  protected:
   DebianHost() {
-    support::require_package("xen-utils", "test -x /etc/init.d/xen && ls /usr/lib/xen-4.*/bin/xl");
+    support::require_installed_xen_utils();
     // xenconsoled runs only as root, which may be the root of a user namespace.
     if (::geteuid() != 0) support::require_mount_namespace();
     // Become a subreaper, so that this process can reap the daemons that the script starts in the

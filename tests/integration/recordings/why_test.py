@@ -8,9 +8,13 @@ import re
 import tempfile
 import unittest
 
-import jsonschema
-
 from programs import RECORDINGS, SOURCE, import_recording, run_vxs
+
+try:
+    import jsonschema
+except ModuleNotFoundError:
+    print("SKIP: missing package: python3-jsonschema")
+    jsonschema = None
 
 HERE = pathlib.Path(__file__).resolve().parent
 EXIT_STATUS = {"healthy": 0, "failed": 1, "in_progress": 4, "unknown": 5}
@@ -32,7 +36,7 @@ TRUTH = read_table(RECORDINGS / "expected.tsv")
 REASONS = read_table(RECORDINGS / "reasons.tsv")
 CAUSES = read_table(HERE / "causes.tsv")
 DEFINITIONS = json.loads((SOURCE / "docs/schema/vxs.schema.json").read_text())["$defs"]
-VALIDATOR = jsonschema.Draft202012Validator({"$defs": DEFINITIONS, "$ref": "#/$defs/diagnosis"})
+VALIDATOR = jsonschema and jsonschema.Draft202012Validator({"$defs": DEFINITIONS, "$ref": "#/$defs/diagnosis"})
 
 
 def revision(time_us):
@@ -83,7 +87,8 @@ class RecordingsTest(unittest.TestCase):
         result = self.vxs("--json", "why", vm, *options)
         self.assertTrue(result.stdout, result.stderr)
         diagnosis = json.loads(result.stdout)
-        VALIDATOR.validate(diagnosis)
+        if VALIDATOR:
+            VALIDATOR.validate(diagnosis)
         text = self.vxs("why", vm, *options)
         self.assertEqual([result.returncode, text.returncode], [EXIT_STATUS[diagnosis["verdict"]]] * 2)
         # A command is never wrapped, because it could not be pasted.

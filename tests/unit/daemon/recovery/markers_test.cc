@@ -44,7 +44,7 @@ TEST(Markers, ShutdownMarkerIsUsedOnlyWithValidChecksum) {
 }
 
 TEST(Markers, SavedConfigurationIsIgnoredIfCorrupt) {
-  const std::string fields = "1:f5:a = 1;1:f5:a = 2;";
+  const std::string fields = "1:f5:a = 1;1:f5:a = 2;1:f5:a = 3;";
   const auto text_from = [](const std::string& text) {
     const auto saved = load_saved_configuration(inherit_file(supervisor::kConfigurationName, text));
     return saved ? saved->startup.at(0).text : "none";

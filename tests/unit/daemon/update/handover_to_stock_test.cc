@@ -103,7 +103,7 @@ TEST(AcceptsStateStream, H4_RequiresBinaryThatMentionsStateDump) {
 }
 
 TEST(InstalledDaemons, IncludeThePackagedDaemon) {
-  support::require_package("xen-utils", "ls /usr/lib/xen-4.*/bin/xenstored");
+  support::require_installed_xen_utils();
   EXPECT_NE(installed_daemons().find(support::xen_program("xenstored")), std::string::npos);
 }
 

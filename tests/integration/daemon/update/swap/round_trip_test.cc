@@ -157,6 +157,7 @@ TEST_F(SwapRoundTrip, Bug_H4_RejectsBinaryThatCannotTakeOver) {
 // Regression test: scripts were accepted without validation. Debian's /usr/sbin/oxenstored, a
 // wrapper that starts the program of the same name, left the host without xenstore.
 TEST_F(SwapRoundTrip, Bug_H4_RejectsScriptAndSuggestsBinary) {
+  support::require_installed_xen_utils();
   swap_to_vxenstored();
   WireClient requester = client();
   ASSERT_EQ(write(requester, "/t", "1"), "");
