@@ -44,8 +44,8 @@ Fit fit_of(std::int64_t pause_us, std::int64_t step_us) {
   return step_us < pause_us && pause_us <= 2 * step_us ? Fit::kRough : Fit::kNone;
 }
 
-/// Returns true if a pause after a step may be idle time after an ordinary correction, such as a
-/// quiet night. Only a fit within minutes rules that out.
+/// Returns true if a pause next to a step may be idle time. An ordinary step can be as long as a
+/// quiet night, so only a fit within minutes rules that out.
 bool may_be_idle(std::int64_t pause_us, std::int64_t step_us) {
   return step_us <= kSecondUs * 86'400 * 2 && std::abs(pause_us - step_us) > 300 * kSecondUs;
 }
@@ -98,7 +98,7 @@ class Timeline {
   [[nodiscard]] Position size() const { return std::ssize(times_); }
   [[nodiscard]] std::int64_t time(Position i) const { return times_[static_cast<std::size_t>(i)]; }
   /// Returns the distance between the two dates, or 0 at an end of the timeline.
-  [[nodiscard]] std::int64_t length(Pair pair) const {
+  [[nodiscard]] std::int64_t length(const Pair& pair) const {
     if (pair.before < 0 || pair.after == size()) return 0;
     return std::abs(time(pair.after) - time(pair.before));
   }
@@ -202,9 +202,8 @@ class Timeline {
         const Fit ahead = fit_of(length(previous), pass.step_us);
         const Fit behind = fit_of(length(pass), pass.step_us);
         if (ahead == behind) break;
-        const Pair jump = ahead > behind ? previous : pass;
-        const bool is_doubtful = behind > ahead && may_be_idle(length(jump), pass.step_us);
-        if (is_doubtful || !skips_time(jump, pass.step_us)) unlikely_.push_back(jump.before);
+        const Pair& jump = ahead > behind ? previous : pass;
+        if (!skips_time(jump, pass.step_us)) unlikely_.push_back(jump.before);
         if (behind > ahead) return;
       }
       pass.step_us = previous.step_us;
@@ -215,13 +214,14 @@ class Timeline {
   /// Returns true if the clock did not show the requested time during `jump`. The clock ran for the
   /// part of the pause that the step does not account for, which may be at either end.
   [[nodiscard]] bool skips_time(Pair jump, std::int64_t step_us) const {
+    if (may_be_idle(length(jump), step_us)) return false;
     const std::int64_t idle_us = std::abs(length(jump) - step_us);
     return fit_of(length(jump), step_us) == Fit::kClose &&
            from_us_ - time(jump.before) >= idle_us && time(jump.after) - to_us_ >= idle_us;
   }
 
   /// Applies rule 3. Returns the candidates that `pass` stands for, the most likely first.
-  [[nodiscard]] std::vector<Position> candidates_of(Pair pass) const {
+  [[nodiscard]] std::vector<Position> candidates_of(const Pair& pass) const {
     std::vector<Position> found{pass.before};
     if (is_named(pass.before)) return found;
     const auto add = [&](Position i, bool is_likely) {

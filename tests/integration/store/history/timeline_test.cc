@@ -141,8 +141,6 @@ TEST_F(TimelineTest, Bug_BriefErrorMakesOnlyABriefPeriodAmbiguous) {
   write_history({0, 20, 40 + kHour, 60, 1000, 2000, 3000, 4000});
   EXPECT_EQ(candidates(1500), Seqs{5});
   EXPECT_EQ(candidates(30 + kHour), (Seqs{7, 2}));
-  write_history({0, 600 + 8 * kHour, 1200, 3 * kHour, 6 * kHour, 9 * kHour});
-  EXPECT_EQ(candidates(4 * kHour), Seqs{4});
 }
 
 TEST_F(TimelineTest, Bug_QuietNightIsNotAJumpOfTheClock) {
@@ -156,10 +154,12 @@ TEST_F(TimelineTest, Bug_QuietNightIsNotAJumpOfTheClock) {
   EXPECT_EQ(candidates(1000), (Seqs{3, 1}));
 }
 
-TEST_F(TimelineTest, QuietNightAboutAsLongAsTheCorrectionIsAmbiguous) {
+TEST_F(TimelineTest, QuietNightAboutAsLongAsTheStepIsAmbiguous) {
   for (const std::int64_t night : {8 * kHour - 600, 8 * kHour + 600}) {
     write_history({0, 3 * kHour, 5 * kHour, 8 * kHour, 0, night});
     EXPECT_EQ(candidates(4 * kHour), (Seqs{2, 5}));
+    write_history({0, night, night - 8 * kHour, 3 * kHour, 5 * kHour});
+    EXPECT_EQ(candidates(4 * kHour), (Seqs{4, 1}));
   }
 }
 
