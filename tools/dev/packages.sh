@@ -93,9 +93,11 @@ install_npm() (
     cp package-lock.json installed
 )
 
-# can_install: tests whether this user can run apt. sudo may prompt for a password.
+# can_install: tests whether this user can run apt. sudo may prompt for a password, so a refusal is
+# remembered.
 can_install() {
-  command -v apt-get >/dev/null && { [ "$(id -u)" -eq 0 ] || sudo apt-get --version &>/dev/null; }
+  command -v apt-get >/dev/null && [ -z "${sudo_refused:-}" ] || return 1
+  [ "$(id -u)" -eq 0 ] || sudo apt-get --version &>/dev/null || { sudo_refused=yes && return 1; }
 }
 
 as_root() {

@@ -113,7 +113,9 @@ class Host:
 class Hotplug(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        assert (XEN_SCRIPTS / "block-common.sh").exists(), "install the package xen-utils-common"
+        if not (XEN_SCRIPTS / "block-common.sh").exists():
+            print("SKIP: missing package: xen-utils-common")
+            raise SystemExit(77)
         data = cls.enterClassContext(tempfile.TemporaryDirectory())
         cls.etcd = cls.enterClassContext(Etcd(pathlib.Path(data)))
         for name in "ab":
