@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [xen, asan, lint, tests]
+        stage: [xen, asan, lint, current, tests]
     container:
       image: debian:12
       # The tests mount file systems and create namespaces. --init reaps the daemons that they kill.
@@ -38,4 +38,6 @@ jobs:
           path: /ccache
           key: ccache-${{ matrix.stage }}-${{ github.sha }}
           restore-keys: ccache-${{ matrix.stage }}-
+      - uses: mamba-org/setup-micromamba@v2
+        if: matrix.stage == 'current'
       - run: tools/check --strict ${{ matrix.stage }}

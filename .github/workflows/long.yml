@@ -67,8 +67,6 @@ jobs:
           path: /ccache
           key: ccache-tests-${{ github.sha }}
           restore-keys: ccache-tests-
-      - uses: mamba-org/setup-micromamba@v2
-        if: matrix.name == 'current'
       - name: Build
         timeout-minutes: 45
         run: tests/long build

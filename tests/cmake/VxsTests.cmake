@@ -7,7 +7,7 @@ set(VXS_TEST_BIN ${PROJECT_BINARY_DIR}/tests/bin)
 #
 #   default        A plain tools/check runs it. labels.cmake adds this label.
 #   pool           A plain tools/check runs it if gRPC and etcd are available.
-#   sanitize       It tests code that guests reach, so CI runs it under ASan and UBSan.
+#   sanitize       CI runs it under ASan and UBSan: the unit tests, and the code that guests reach.
 #   sanitize_long  Only `tests/long asan` does that.
 #   threads        `tests/long tsan` runs it under TSan.
 #   guest_input    tools/dev/coverage runs it.

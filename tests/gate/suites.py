@@ -72,8 +72,6 @@ SUITES = [
           """),
     Suite("ctest", "platform", 25, BOTH, "Run every ctest test with its full workload",
           'unset VXS_SEED; tools/dev/run-ctest --strict "$build" -j $(($(nproc) + 3))'),
-    Suite("current", "platform", 3, BOTH, "Compile against current fmt, spdlog, protobuf and gRPC",
-          "tools/dev/check-current", needs=("tools",)),
     Suite("asan", "platform", 28, BOTH, "Run all tests that support ASan and UBSan",
           "sanitize asan sanitize sanitize_long", needs=("tools",)),
     Suite("tsan", "platform", 7, BOTH, "Run all tests that support TSan",

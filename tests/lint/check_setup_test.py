@@ -103,6 +103,7 @@ class CheckSetup(unittest.TestCase):
     def test_all_stages_run_after_a_failure(self):
         self.add("tests/system/xen/run", "exit 1")
         self.add("tools/dev/lint")
+        self.add("tools/dev/check-current")
         self.assertRegex(self.check("--all", status=1),
                          r"(?s)ctest .* build-asan .*xen .* FAILED.*lint .* ok.*ctest .* --strict build --parallel")
 

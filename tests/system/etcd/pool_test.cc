@@ -277,8 +277,7 @@ TEST(ReplicateOptions, AppliesDropInsAndNamesThemInErrors) {
   };
   EXPECT_THAT(error_with("replication.etcd = []\n"), HasSubstr("this host is not in a pool"));
   EXPECT_THAT(error_with("[replication]\netcd = []\nbudget = 1\n"),
-              testing::ContainsRegex(
-                  "warning: .*:3: 'replication.budget' has been removed.*not in a pool"));
+              testing::ContainsRegex("^vxenstored-replicate: this host is not in a pool"));
   EXPECT_THAT(error_with("replication.already-fenced = true\n"), HasSubstr("unknown key"));
   EXPECT_THAT(error_with("[ha-store]\nttl = 1500\n"),
               HasSubstr(drop_in + ":2: ha-store.ttl: invalid value '1500': expected a duration"));

@@ -20,7 +20,7 @@ vxs_test(runtime_test
     logging/trace_test.cc
     process/peer_process_test.cc
   LINK vxs_runtime vxs_test_support
-  LABELS sanitize_long threads)
+  LABELS sanitize threads)
 
 vxs_test(daemon_test
   SOURCES
@@ -38,5 +38,5 @@ vxs_test(daemon_test
 vxs_test(checkpointer_test
   SOURCES checkpoint/checkpointer_test.cc
   LINK vxs_daemon vxs_test_journal
-  LABELS sanitize_long threads)
+  LABELS sanitize threads)
 vxs_replaces_operator_new(checkpointer_test)

@@ -3,4 +3,4 @@ vxs_test(client_test
     lists_test.cc
     status_test.cc
   LINK vxs_client
-  LABELS sanitize_long)
+  LABELS sanitize)

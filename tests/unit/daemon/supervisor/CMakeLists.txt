@@ -5,4 +5,4 @@ vxs_test(supervisor_test
     handover_test.cc
     protocol_version_test.cc
   LINK vxs_supervisor vxs_test_support
-  LABELS sanitize_long)
+  LABELS sanitize)

@@ -5,4 +5,4 @@ vxs_test(update_test
     slot_stream_test.cc
     update_marker_test.cc
   LINK vxs_daemon vxs_test_support
-  LABELS sanitize_long)
+  LABELS sanitize)

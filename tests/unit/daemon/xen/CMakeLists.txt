@@ -10,4 +10,4 @@ target_link_options(xen_test PRIVATE LINKER:--no-as-needed)
 vxs_test(no_xen_test
   SOURCES no_xen_test.cc
   LINK vxs_xen
-  LABELS sanitize_long)
+  LABELS sanitize)

@@ -10,4 +10,4 @@ vxs_test(migration_test
     stream/stream_properties_test.cc
     stream/watch_layout_test.cc
   LINK vxs_migration rapidcheck rapidcheck_gtest
-  LABELS sanitize_long)
+  LABELS sanitize)
