@@ -14,6 +14,7 @@
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
@@ -72,8 +73,9 @@ class LostJournalWithGuests : public testing::Test {
   }
 
   support::FakeMachine machine_;
-  VxenstoredProcess daemon_{
-      {.args = {"--on-reboot", "restore"}, .parent_dir = "/dev/shm", .machine = machine_.dir()}};
+  VxenstoredProcess daemon_{{.args = {"--on-reboot", "restore"},
+                             .parent_dir = support::scratch_parent(),
+                             .machine = machine_.dir()}};
   std::map<std::uint32_t, std::unique_ptr<FakeGuest>> guests_;
 };
 

@@ -15,6 +15,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
 #include "tests/support/history/repository.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/store_dump.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -213,7 +214,7 @@ class LostJournal : public testing::Test {
   // `history_writable` is set, an intermediate daemon runs that cannot write the history.
   std::string log_after_journal_loss(const std::string& on_reboot, bool history_writable) {
     VxenstoredOptions options;
-    options.parent_dir = "/dev/shm";
+    options.parent_dir = support::scratch_parent();
     options.args = {"--on-reboot", on_reboot};
     VxenstoredProcess daemon(options);
     {
@@ -264,7 +265,8 @@ TEST_F(LostJournal, Bug_NextDaemonRecordsRestoreFromHistory) {
 TEST_F(LostJournal, Bug_KeepsWritesMadeWhileHistoryWasUnreadable) {
   for (const std::string on_reboot : {"reset", "restore"}) {
     SCOPED_TRACE(on_reboot);
-    VxenstoredProcess daemon({.args = {"--on-reboot", on_reboot}, .parent_dir = "/dev/shm"});
+    VxenstoredProcess daemon(
+        {.args = {"--on-reboot", on_reboot}, .parent_dir = support::scratch_parent()});
     const auto write = [&](const std::string& value) {
       WireClient client(daemon.socket_path());
       EXPECT_EQ(client.call(support::kWrite, zstrings({"/a"}) + value).error(), "");
