@@ -123,9 +123,13 @@ vxs_library(vxs_server
     server/execution/state_recorder.cc
     server/execution/transaction_recorder.cc
     server/execution/transactions.cc
+    server/lifecycle/domain_recovery.cc
+    server/lifecycle/domain_remover.cc
     server/lifecycle/identity_checker.cc
+    server/lifecycle/introduced_domains.cc
     server/lifecycle/lifecycle.cc
     server/lifecycle/node_cleaner.cc
+    server/lifecycle/quota_setter.cc
     server/lifecycle/zombie_tracker.cc
     server/control/control.cc
     server/control/control_check.cc

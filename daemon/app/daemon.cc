@@ -316,7 +316,7 @@ bool Daemon::check_files() {
   if (const Descriptor old_socket = files.repair())
     service_.sockets().listen_on(files.listener().fd());
   if (!checkpoints_->busy()) journal_files().end_overflow_if_possible(journal());
-  const bool has_unattached_ring = !server().lifecycle().unattached().empty();
+  const bool has_unattached_ring = !server().introduced().unattached().empty();
   if (journal_files().is_lost(journal())) {
     restart_reason_ = "to recreate the journal in " + resources_.config.journal_dir;
   } else if (files.has_new_state_directory()) {

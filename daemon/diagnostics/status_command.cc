@@ -58,12 +58,12 @@ void add_process_status(const StatusSources& sources, client::Status& status) {
   if (!poison_files.empty()) status.poison_request_file = poison_files.back();
 }
 
-void add_host_ring_status(const RingServer& rings, const Lifecycle& lifecycle,
+void add_host_ring_status(const RingServer& rings, const IntroducedDomains& introduced,
                           const Domains& domains, client::Status& status) {
   for (const DomId domid : {domains.control_domid(), domains.store_domid()}) {
     const Domain* const domain = domains.find(domid);
     const bool has_ring =
-        lifecycle.unattached().contains(domid) || (domain != nullptr && domain->introduced);
+        introduced.unattached().contains(domid) || (domain != nullptr && domain->introduced);
     if (!has_ring) continue;  // a Linux Xenstore domain
     if (const auto outage = rings.outage(domid)) {
       status.host_ring_state = outage->disabled ? RingState::kDisabled : RingState::kUnattached;
@@ -77,11 +77,11 @@ void add_host_ring_status(const RingServer& rings, const Lifecycle& lifecycle,
 }
 
 /// A guest's disabled ring is not reported, because the guest itself caused the violation.
-void add_unserved_ring_status(const RingServer& rings, const Lifecycle& lifecycle,
+void add_unserved_ring_status(const RingServer& rings, const IntroducedDomains& introduced,
                               const Domains& domains, client::Status& status) {
   client::DomainList guests;
   std::optional<RingServer::Outage> first_outage;
-  for (const DomId domid : lifecycle.unattached()) {
+  for (const DomId domid : introduced.unattached()) {
     if (domains.served_from_startup(domid)) continue;
     guests.domids.push_back(domid);
     if (!first_outage) first_outage = rings.outage(domid);
@@ -94,8 +94,8 @@ void add_unserved_ring_status(const RingServer& rings, const Lifecycle& lifecycl
 }
 
 /// Sets no field if Xen cannot be queried, which `vxs status` reports.
-void add_zombies(Lifecycle& lifecycle, client::Status& status) {
-  const auto zombies = lifecycle.find_zombies();
+void add_zombies(ZombieTracker& tracker, client::Status& status) {
+  const auto zombies = tracker.find();
   if (!zombies) return;
   client::DomainList& list = status.zombie_domains.emplace();
   for (const Zombie& zombie : *zombies) list.domids.push_back(zombie.domid);
@@ -156,11 +156,11 @@ ControlResult handle_status_command(const StatusSources& sources, ControlArgs ar
   add_process_status(sources, status);
   status.quota_exceeded_domains = client::DomainList{quota_exceeded_domains(server.accounts())};
   if (sources.rings != nullptr) {
-    add_host_ring_status(*sources.rings, server.lifecycle(), sources.domains, status);
-    add_unserved_ring_status(*sources.rings, server.lifecycle(), sources.domains, status);
-    status.disabled_guests = client::DomainList{server.lifecycle().disabled_guests()};
+    add_host_ring_status(*sources.rings, server.introduced(), sources.domains, status);
+    add_unserved_ring_status(*sources.rings, server.introduced(), sources.domains, status);
+    status.disabled_guests = client::DomainList{server.introduced().disabled_guests()};
     add_ring_slots(sources.session_area, status);
-    add_zombies(server.lifecycle(), status);
+    add_zombies(server.zombies(), status);
   }
   if (sources.history != nullptr) sources.history->publish_for_reader();
   add_history_status(sources, server.journal().last_seq(), status);

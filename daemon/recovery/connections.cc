@@ -67,7 +67,7 @@ void resume_connections(RecoveredState& recovered, Sessions& sessions, Server& s
   // Clients are restored now, so their watches fire for domains destroyed during the restart.
   server.clean_up_dead_domains();
   if (rings != nullptr) {
-    server.lifecycle().drop_unclaimed_channels();
+    server.remover().drop_unclaimed_channels();
     server.lifecycle().rescan();
   }
   server.close_lost_sessions();

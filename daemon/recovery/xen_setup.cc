@@ -19,7 +19,7 @@
 namespace vxs::daemon {
 namespace {
 
-/// Returns the domids that Lifecycle::recover() may need, in ascending order.
+/// Returns the domids that DomainRecovery::recover() may need, in ascending order.
 std::vector<DomId> domids_to_recover(const store::SystemState& state, const store::Tree& tree,
                                      const Domains& domains) {
   std::set<DomId> domids{domains.control_domid(), domains.store_domid()};
@@ -89,7 +89,7 @@ Result<void> recover_domains(RecoveredState& recovered, Sessions& sessions, Serv
       hypervisor.domains(domids_to_recover(report.system, server.head().tree(), server.domains()));
   if (!live_domains) return os_error("cannot list the Xen domains", live_domains.error());
   const DomId store_domid = server.domains().store_domid();
-  Lifecycle::AttachHostRing attach_store_ring;
+  DomainRecovery::AttachHostRing attach_store_ring;
   if (store_domain_has_ring(hypervisor, server.domains()))
     attach_store_ring = [&rings, store_domid] { return rings.attach_store_ring(store_domid); };
   server.recover(std::move(report.system), *live_domains, attach_store_ring);

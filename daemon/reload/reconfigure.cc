@@ -163,7 +163,7 @@ Setting quota_setting(const config::QuotaInfo& info) {
           .format = [id](const Config& config) { return std::to_string(config.quotas[id]); },
           .apply = [id](const ReloadTargets& targets, const Config& next) -> Result<void> {
             const std::uint32_t value = next.quotas[id];
-            const auto result = targets.server.lifecycle().configure_quota(id, value);
+            const auto result = targets.server.quotas().configure_quota(id, value);
             if (!result) {
               return io_error(fmt::format("cannot write to the journal ({})",
                                           protocol::error_name(result.error())));
@@ -201,9 +201,10 @@ std::vector<Setting> settings() {
       reloadable("on-reboot", &Config::on_reboot),
       needs_restart("confinement", &Config::confinement),
       needs_reboot("xen", &Config::xen),
-      reloadable_with_setter(
-          "keep-orphans", &Config::keep_orphans,
-          [](Targets targets, bool value) { targets.server.lifecycle().set_keep_orphans(value); }),
+      reloadable_with_setter("keep-orphans", &Config::keep_orphans,
+                             [](Targets targets, bool value) {
+                               targets.server.node_cleaner().set_keep_orphans(value);
+                             }),
       reloadable_with_setter("large-directory-replies", &Config::large_directory_replies,
                              [](Targets targets, bool allowed) {
                                targets.server.delivery().set_large_directory_replies(allowed);

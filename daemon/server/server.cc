@@ -50,17 +50,27 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
       connection_manager_(connections_, domains, accounts_, watches_, delivery_, admission_,
                           transactions_, recorder_, live_update_, observer, crashes_,
                           options.first_connection, options.start_count),
-      node_cleaner_(head, domains, node_index_, committer_, options.lifecycle.keep_orphans),
+      node_cleaner_(head, domains, node_index_, committer_, accounts_, journal, observer, crashes_,
+                    options.lifecycle.keep_orphans),
       identity_checker_(domains, connections_, recorder_, xen.hypervisor, rings_, observer),
-      lifecycle_(head, domains, journal, accounts_, admission_, connection_manager_, recorder_,
-                 delivery_, node_cleaner_, identity_checker_, xen.hypervisor, rings_, clock,
-                 observer, crashes_, options.lifecycle.control_port),
+      zombies_(xen.hypervisor, domains, clock),
+      introduced_(domains, journal, recorder_, delivery_, connection_manager_, xen.hypervisor,
+                  rings_, observer, crashes_),
+      remover_(domains, recorder_, delivery_, admission_, node_cleaner_, introduced_, zombies_,
+               xen.hypervisor),
+      domain_recovery_(domains, recorder_, identity_checker_, introduced_, remover_, xen.hypervisor,
+                       rings_, observer, options.lifecycle.control_port),
+      lifecycle_(domains, journal, recorder_, identity_checker_, introduced_, remover_,
+                 xen.hypervisor, clock, observer, crashes_),
+      quotas_(domains, recorder_, accounts_),
       control_({.head = head,
                 .domains = domains,
                 .connections = connections_,
                 .watches = watches_,
                 .accounts = accounts_,
                 .lifecycle = lifecycle_,
+                .introduced = introduced_,
+                .quotas = quotas_,
                 .node_index = node_index_,
                 .counters = request_counters_,
                 .clock = clock,
@@ -73,6 +83,9 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
                .transactions = transactions_,
                .recorder = recorder_,
                .lifecycle = lifecycle_,
+               .introduced = introduced_,
+               .remover = remover_,
+               .quotas = quotas_,
                .control = control_} {
   accounts_.add_tree(head_.tree());
   head_.set_ledger(&accounts_);
@@ -110,7 +123,7 @@ void Server::execute(Connection& connection, const Header& header, std::string_v
   // Every return path calls this to queue the reply.
   const auto finish = [&](const Reply& reply) {
     recorder_.set_current_request({});
-    if (const auto domid = reply.ok ? std::nullopt : lifecycle_.take_blocking_domain()) {
+    if (const auto domid = reply.ok ? std::nullopt : remover_.take_blocking_domain()) {
       admission_.hold_for_cleanup(connection, header, payload, *domid);
     } else if (!reply.sent) {
       if (const auto error = delivery_.respond(request, reply)) [[unlikely]] {
@@ -161,8 +174,7 @@ void Server::execute(Connection& connection, const Header& header, std::string_v
 }
 
 Seq Server::end_iteration() {
-  if (lifecycle_.cleanup_pending() && transactions_.free_old_versions())
-    lifecycle_.clean_up_batch();
+  if (remover_.cleanup_pending() && transactions_.free_old_versions()) remover_.clean_up_batch();
   if (admission_.has_held_requests()) execute_held();
   delivery_.backpressure().resume_writers();
   // Except in an HA store, records are durable when appended and no output waits for this.
@@ -170,7 +182,7 @@ Seq Server::end_iteration() {
   return log_.released_seq();
 }
 
-bool Server::has_more_work() const noexcept { return lifecycle_.cleanup_pending(); }
+bool Server::has_more_work() const noexcept { return remover_.cleanup_pending(); }
 
 // --- request path helpers ------------------------------------------------------
 
@@ -211,24 +223,33 @@ void Server::write_startup_records() {
 }
 
 void Server::recover(store::SystemState state, std::span<const DomainInfo> domain_list,
-                     const Lifecycle::AttachHostRing& attach_store_ring) {
+                     const DomainRecovery::AttachHostRing& attach_store_ring) {
   domains_.restore(std::move(state));
-  lifecycle_.recover(domain_list, attach_store_ring);
+  if (lifecycle_.has_xen()) node_index_.start_build();
+  domain_recovery_.recover(head_.tree(), domain_list, attach_store_ring);
   end_iteration();
 }
 
 void Server::clean_up_dead_domains() {
-  lifecycle_.clean_up_dead_domains();
+  remover_.clean_up_after_restart();
   end_iteration();
+}
+
+bool Server::domains_need_retry() const noexcept {
+  return !introduced_.unattached().empty() || remover_.needs_retry() || lifecycle_.needs_rescan();
 }
 
 bool Server::tick() {
   if (log_.retry()) {
-    // This must precede Lifecycle::retry(), which also appends records.
+    // This must precede the retries below, which also append records.
     write_startup_records();
     (void)recorder_.write_deferred_records();
   }
-  lifecycle_.retry();
+  if (domains_need_retry() && !journal().failing()) {
+    domain_recovery_.retry_unattached(clock_.monotonic_us());
+    remover_.retry();
+    if (lifecycle_.needs_rescan()) lifecycle_.rescan();
+  }
   lifecycle_.refresh_handles_if_due();
   is_index_complete_ = node_cleaner_.build_index();
   delivery_.backpressure().tick();
@@ -248,8 +269,8 @@ bool Server::needs_tick() {
   return request_counters_.totals().requests - requests_at_tick_ >= kRequestsPerTick ||
          delivery_.backpressure().needs_tick() || transactions_.open_count() != 0 ||
          admission_.has_held_requests() || accounts_.journal_space_low() ||
-         refusals_.needs_tick() || lifecycle_.needs_retry() || !is_index_complete_ ||
-         startup_writer_ || journal().failing();
+         refusals_.needs_tick() || domains_need_retry() || !is_index_complete_ || startup_writer_ ||
+         journal().failing();
 }
 
 void Server::apply_throttling() {

@@ -37,9 +37,11 @@
 #include "daemon/server/execution/state_recorder.hh"
 #include "daemon/server/execution/transactions.hh"
 #include "daemon/server/handlers/handlers.hh"
+#include "daemon/server/lifecycle/domain_recovery.hh"
 #include "daemon/server/lifecycle/identity_checker.hh"
 #include "daemon/server/lifecycle/lifecycle.hh"
 #include "daemon/server/lifecycle/node_cleaner.hh"
+#include "daemon/server/lifecycle/quota_setter.hh"
 #include "daemon/server/quotas/accounts.hh"
 #include "daemon/server/watches/replayed_events.hh"
 #include "daemon/server/watches/watches.hh"
@@ -142,7 +144,7 @@ class Server {
   [[nodiscard]] bool has_more_work() const noexcept;
   /// Returns whether a request or a clean-up is waiting for a checkpoint to free journal space.
   [[nodiscard]] bool has_space_waiters() const noexcept {
-    return admission_.has_space_waiters() || lifecycle_.cleanup_needs_space();
+    return admission_.has_space_waiters() || remover_.cleanup_needs_space();
   }
   /// Does periodic maintenance: rebases old transactions, retries a failing journal, records
   /// omitted refusals and checks for unread events. Call this every 250 ms while needs_tick(),
@@ -170,11 +172,11 @@ class Server {
   /// returns whether it succeeded. After a failure, it is called again once the journal is
   /// writable.
   void start(std::function<bool()> write_records);
-  /// Restores the domains; see Lifecycle::recover(). Call this once, after start(). Then
+  /// Restores the domains; see DomainRecovery::recover(). Call this once, after start(). Then
   /// resume the connections, and finally call clean_up_dead_domains() to clean up after the domains
   /// that died while the daemon was down.
   void recover(store::SystemState state, std::span<const DomainInfo> domain_list,
-               const Lifecycle::AttachHostRing& attach_store_ring);
+               const DomainRecovery::AttachHostRing& attach_store_ring);
   void clean_up_dead_domains();
 
   // --- preserved connections -------------------------------------------------
@@ -223,6 +225,11 @@ class Server {
   [[nodiscard]] transactions::Head& head() noexcept { return head_; }
   [[nodiscard]] const Domains& domains() const noexcept { return domains_; }
   [[nodiscard]] Lifecycle& lifecycle() noexcept { return lifecycle_; }
+  [[nodiscard]] IntroducedDomains& introduced() noexcept { return introduced_; }
+  [[nodiscard]] DomainRemover& remover() noexcept { return remover_; }
+  [[nodiscard]] NodeCleaner& node_cleaner() noexcept { return node_cleaner_; }
+  [[nodiscard]] ZombieTracker& zombies() noexcept { return zombies_; }
+  [[nodiscard]] QuotaSetter& quotas() noexcept { return quotas_; }
   [[nodiscard]] Admission& admission() noexcept { return admission_; }
   [[nodiscard]] Delivery& delivery() noexcept { return delivery_; }
   [[nodiscard]] Watches& watches() noexcept { return watches_; }
@@ -253,6 +260,8 @@ class Server {
   [[nodiscard]] Result<void, protocol::ErrorCode> check_quotas(
       const Connection& connection, std::span<const store::Change> changes) const;
   void write_startup_records();
+  /// Whether tick() has a ring to attach, a clean-up to resume or a scan to repeat.
+  [[nodiscard]] bool domains_need_retry() const noexcept;
 
   Clock& clock_;
   transactions::Head& head_;
@@ -279,7 +288,12 @@ class Server {
   ConnectionManager connection_manager_;
   NodeCleaner node_cleaner_;
   IdentityChecker identity_checker_;
+  ZombieTracker zombies_;
+  IntroducedDomains introduced_;
+  DomainRemover remover_;
+  DomainRecovery domain_recovery_;
   Lifecycle lifecycle_;
+  QuotaSetter quotas_;
   Control control_;
   HandlerContext context_;
 

@@ -46,7 +46,7 @@ Result<void> UpdatePreparation::quiesce() const {
     return io_error("timed out waiting for the latest journal records to become durable");
   }
   // C xenstored cannot restore a node whose owner does not exist.
-  if (deps_.server.lifecycle().has_dead_domains())
+  if (deps_.server.remover().has_dead_domains())
     return rejected("the nodes of a destroyed domain are still being removed; try again");
   // The history may still lag. It catches up from the journal when vxenstored next runs on this
   // host.

@@ -29,7 +29,7 @@ ControlResult print(const ControlContext& context, ControlArgs args) {
 ControlResult enable_ring(const ControlContext& context, ControlArgs args) {
   if (args.size() != 1) return tl::unexpected(ErrorCode::kInval);
   const DomId domid = VXS_TRY(protocol::parse_domid(args[0], protocol::EmptyDomId::kReject));
-  VXS_TRY(context.lifecycle.enable_ring(domid));
+  VXS_TRY(context.introduced.enable_ring(domid));
   return "OK";
 }
 

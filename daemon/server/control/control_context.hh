@@ -8,6 +8,7 @@
 #include "daemon/server/domains/domains.hh"
 #include "daemon/server/domains/node_index.hh"
 #include "daemon/server/lifecycle/lifecycle.hh"
+#include "daemon/server/lifecycle/quota_setter.hh"
 #include "daemon/server/quotas/accounts.hh"
 #include "daemon/server/watches/watches.hh"
 #include "transactions/head.hh"
@@ -21,6 +22,8 @@ struct ControlContext {
   const Watches& watches;
   Accounts& accounts;
   Lifecycle& lifecycle;
+  IntroducedDomains& introduced;
+  QuotaSetter& quotas;
   NodeIndex& node_index;
   const RequestCounters& counters;
   Clock& clock;

@@ -34,7 +34,7 @@ ControlResult set_limit(const ControlContext& context, ControlArgs args, bool so
   if (!quota || config::quota_info(*quota).soft != soft) return tl::unexpected(ErrorCode::kInval);
   const auto value = protocol::parse_decimal(args[2], config::kQuotaValueMax);
   if (!value || *value == 0) return tl::unexpected(ErrorCode::kInval);
-  VXS_TRY(context.lifecycle.set_quota({}, *quota, static_cast<std::uint32_t>(*value)));
+  VXS_TRY(context.quotas.set_quota({}, *quota, static_cast<std::uint32_t>(*value)));
   return "OK";
 }
 

@@ -1,6 +1,6 @@
 // Adds, resets and removes connections. Several components hold state for each connection: its
 // account, watches, transactions, held request and queued output. This class sets up and discards
-// that state in the right order, for the transports and for Lifecycle alike.
+// that state in the right order, for the transports and for IntroducedDomains alike.
 #pragma once
 
 #include <algorithm>
@@ -45,7 +45,7 @@ class ConnectionManager {
   /// REQUIRES: peer().ring. Must not be called during a request of the same connection.
   void disable_ring(Connection& connection);
   /// Returns whether this is the ring of a guest that has reached the limit on crashes. Such a ring
-  /// must stay disabled until Lifecycle::enable_ring().
+  /// must stay disabled until IntroducedDomains::enable_ring().
   [[nodiscard]] bool is_disabled_for_crashes(const Connection& connection) const noexcept;
   /// Starts a new session on the same ring (F3, A20). Drops the watches, transactions, queued
   /// output and any held request, and undoes disable_ring().

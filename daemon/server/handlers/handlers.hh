@@ -14,6 +14,7 @@
 #include "daemon/server/execution/state_recorder.hh"
 #include "daemon/server/execution/transactions.hh"
 #include "daemon/server/lifecycle/lifecycle.hh"
+#include "daemon/server/lifecycle/quota_setter.hh"
 #include "protocol/error.hh"
 #include "store/base/result.hh"
 #include "store/journal/journal.hh"
@@ -31,6 +32,9 @@ struct HandlerContext {
   Transactions& transactions;
   StateRecorder& recorder;
   Lifecycle& lifecycle;
+  IntroducedDomains& introduced;
+  DomainRemover& remover;
+  QuotaSetter& quotas;
   const Control& control;
 
   // Scratch buffers, reused by every request. They carry no state between requests.

@@ -71,12 +71,12 @@ Reply handle_introduce(HandlerContext& context, const Request& request) {
 
 Reply handle_release(HandlerContext& context, const Request& request) {
   const auto domid = parse_introduced_guest(context, request);
-  return domid ? change_reply(context.lifecycle.release(*domid)) : reply_error(domid.error());
+  return domid ? change_reply(context.remover.release(*domid)) : reply_error(domid.error());
 }
 
 Reply handle_resume(HandlerContext& context, const Request& request) {
   const auto domid = parse_introduced_guest(context, request);
-  return domid ? change_reply(context.lifecycle.resume(*domid)) : reply_error(domid.error());
+  return domid ? change_reply(context.introduced.resume(*domid)) : reply_error(domid.error());
 }
 
 Reply handle_set_target(HandlerContext& context, const Request& request) {
@@ -86,7 +86,7 @@ Reply handle_set_target(HandlerContext& context, const Request& request) {
   if (!domid) return reply_error(domid.error());
   const auto target = protocol::parse_domid(strings.items[1], EmptyDomId::kReject);
   if (!target) return reply_error(target.error());
-  return change_reply(context.lifecycle.set_target(*domid, *target));
+  return change_reply(context.introduced.set_target(*domid, *target));
 }
 
 Reply handle_is_domain_introduced(HandlerContext& context, const Request& request) {
@@ -133,7 +133,9 @@ Reply handle_set_feature(HandlerContext& context, const Request& request) {
     return held_until_durable(reply_error(ErrorCode::kBusy));
   if ((*value & ~std::uint64_t{kOfferedFeatures}) != 0)
     return held_until_durable(reply_error(ErrorCode::kInval));
-  return change_reply(context.lifecycle.set_features(*domid, static_cast<std::uint32_t>(*value)));
+  const store::DomainFeatures change{.domid = *domid,
+                                     .features = static_cast<std::uint32_t>(*value)};
+  return change_reply(context.recorder.record(change, Completes::kRequest));
 }
 
 Reply handle_get_quota(HandlerContext& context, const Request& request) {
@@ -175,8 +177,8 @@ Reply handle_set_quota(HandlerContext& context, const Request& request) {
   if (!quota) return held_until_durable(reply_error(ErrorCode::kInval));
   const auto value = parse_quota_value(strings.items[strings.count - 1]);
   if (!value) return held_until_durable(reply_error(value.error()));
-  return change_reply(domid ? context.lifecycle.set_quota(domid, *quota, *value)
-                            : context.lifecycle.set_quota_for_new_domains(*quota, *value));
+  return change_reply(domid ? context.quotas.set_quota(domid, *quota, *value)
+                            : context.quotas.set_quota_for_new_domains(*quota, *value));
 }
 
 Reply handle_control(HandlerContext& context, const Request& request) {

@@ -4,11 +4,13 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "protocol/path.hh"
+#include "store/base/plural.hh"
 #include "transactions/operation.hh"
 
 namespace vxs::daemon {
@@ -49,11 +51,17 @@ std::vector<PermEntry> perms_without(const store::PermSet& perms, DomId domid, D
 }  // namespace
 
 NodeCleaner::NodeCleaner(transactions::Head& head, const Domains& domains, NodeIndex& index,
-                         Committer& committer, bool keep_orphans)
+                         Committer& committer, const Accounts& accounts,
+                         const store::Journal& journal, Observer& observer, CrashLedger& crashes,
+                         bool keep_orphans)
     : head_(head),
       domains_(domains),
       index_(index),
       committer_(committer),
+      accounts_(accounts),
+      journal_(journal),
+      observer_(observer),
+      crashes_(crashes),
       keep_orphans_(keep_orphans) {}
 
 bool NodeCleaner::build_index() {
@@ -72,7 +80,16 @@ const NodeIndex& NodeCleaner::index() {
 }
 
 Result<NodeCleaner::Progress, ErrorCode> NodeCleaner::clean(DomId domid, std::string_view reason,
-                                                            bool has_space) {
+                                                            bool is_awaited) {
+  if (crashes_.is_abandoned(domid, Work::kCleanUp)) return Progress::kFinished;
+  const bool has_space = has_journal_space(is_awaited);
+  return crashes_.run(domid, Work::kCleanUp,
+                      [&] { return commit_batch(domid, reason, has_space); });
+}
+
+Result<NodeCleaner::Progress, ErrorCode> NodeCleaner::commit_batch(DomId domid,
+                                                                   std::string_view reason,
+                                                                   bool has_space) {
   const auto new_perms = [&](const store::Node& node) {
     return head_.perm_table().intern(perms_without(*node.perms(), domid, domains_.control_domid()));
   };
@@ -117,9 +134,44 @@ Result<NodeCleaner::Progress, ErrorCode> NodeCleaner::clean(DomId domid, std::st
     }
   }
   changes.insert(changes.end(), kept.begin(), kept.end());
+  const std::uint64_t nodes_before = head_.tree().node_count();
   VXS_TRY(committer_.commit_daemon(changes, fmt::format("clean up after dom{} ({})", domid, reason),
                                    domid));
+  removed_count_ += nodes_before - head_.tree().node_count();
   return progress;
+}
+
+void NodeCleaner::note_removal(DomId domid) {
+  if (crashes_.is_abandoned(domid, Work::kCleanUp)) {
+    observer_.error(
+        fmt::format("cannot remove the nodes of dom{}: removing them crashed the daemon", domid));
+  } else {
+    crashes_.forget(domid);
+  }
+}
+
+void NodeCleaner::clean_up_unknown_domains() {
+  std::map<DomId, std::uint64_t> node_counts;
+  for (const auto& [owner, account] : accounts_.all()) {
+    const bool is_guest = owner.domid < kDomIdFirstReserved && !domains_.is_permanent(owner.domid);
+    if (!is_guest || domains_.find(owner.domid) != nullptr) continue;
+    if (crashes_.is_abandoned(owner.domid, Work::kCleanUp)) continue;
+    const std::uint64_t count = account->usage(config::Quota::kNodes).used;
+    if (count != 0) node_counts[owner.domid] += count;
+  }
+  unknown_cleanup_pending_ = false;
+  for (const auto& [domid, count] : node_counts) {
+    Result<Progress, ErrorCode> progress = Progress::kPartial;
+    while (progress == Progress::kPartial) progress = clean(domid, "unknown domain", false);
+    if (progress != Progress::kFinished) {
+      unknown_cleanup_pending_ = true;
+      continue;
+    }
+    observer_.warn(
+        fmt::format("removed {} of dom{}: the domain is not in the recovered state, and "
+                    "/local/domain/{}/vm does not match a running domain with this domid",
+                    plural(count, "orphaned node"), domid, domid));
+  }
 }
 
 }  // namespace vxs::daemon

@@ -233,7 +233,7 @@ class PreservedRingTest : public testing::Test {
     run->sockets->resume(report);
     run->server.refire_events(replayed);
     run->server.clean_up_dead_domains();
-    run->server.lifecycle().drop_unclaimed_channels();
+    run->server.remover().drop_unclaimed_channels();
     run->server.close_lost_sessions();
     run->server.end_iteration();
     flush();

@@ -124,8 +124,8 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
     const bool expiry = round % 6 == 0;
     const bool time_jumps = expiry || (!bulk && chance(50));
     bulk_ = bulk;
-    ASSERT_TRUE(run->server.lifecycle().set_quota(kDriverDomid, config::Quota::kMemory,
-                                                  small_quota ? 60'000 : 2'621'440));
+    ASSERT_TRUE(run->server.quotas().set_quota(kDriverDomid, config::Quota::kMemory,
+                                               small_quota ? 60'000 : 2'621'440));
     for (Client* watcher : watchers_) watcher->speed = static_cast<Client::Speed>(random_below(3));
     if (expiry) guest_.speed = Client::Speed::kStalled;
     for (Client* writer : {&flooder_, &other_flooder_}) writer->floods = !bulk && chance(75);
@@ -203,7 +203,7 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
     injector.crash_after(-1);
     expect_events("@introduceDomain", toolstack_);
     introduce(kShortLivedDomid);
-    ASSERT_TRUE(run->server.lifecycle().release(kShortLivedDomid));
+    ASSERT_TRUE(run->server.remover().release(kShortLivedDomid));
   }
 
   void advance_past_timeout() {

@@ -199,7 +199,7 @@ TEST_P(PreservedRingCrash, ReleaseFreesAllRingState) {
   injector.crash_after(GetParam());
   for (int i = 0; i < 2 && connection(1) != nullptr; ++i) {
     try {
-      ASSERT_TRUE(run->server.lifecycle().release(1).has_value());
+      ASSERT_TRUE(run->server.remover().release(1).has_value());
       iterate();
     } catch (const SimulatedCrash&) {
       restart();

@@ -90,7 +90,7 @@ TEST_F(Identity, DisabledRingProvesIdentity) {
 }
 
 TEST_F(Identity, StubDomainKeepsTarget) {
-  ASSERT_TRUE(lifecycle().set_target(2, 1));
+  ASSERT_TRUE(run->server.introduced().set_target(2, 1));
   for (const DomId domid : {DomId{1}, DomId{2}}) xen.set_handle(domid, kNewHandle);
   lifecycle().rescan();
   EXPECT_EQ(run->domains.find(2)->target, 1);
@@ -440,7 +440,7 @@ TEST_F(Identity, ResumeDoesNotAnnounceTheShutdownOfADyingDomain) {
   xen.resume(1);
   xen.shutdown(1, kCrash);
   xen.destroy_domain(1);
-  ASSERT_TRUE(lifecycle().resume(1));
+  ASSERT_TRUE(run->server.introduced().resume(1));
   EXPECT_FALSE(run->domains.find(1)->shutdown_seen);
 }
 

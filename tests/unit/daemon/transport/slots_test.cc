@@ -32,7 +32,7 @@ class Slots : public PreservedRingTest {
 
 TEST_F(Slots, IntroduceAboveLimitFailsUntilDomainIsReleased) {
   expect_refused();
-  ASSERT_TRUE(run->server.lifecycle().release(1));
+  ASSERT_TRUE(run->server.remover().release(1));
   ASSERT_TRUE(run->server.lifecycle().introduce(kExtraDomid, 0, store_port(kExtraDomid)));
   EXPECT_EQ(write(kExtraDomid, "/a", "1"), "OK");
 }

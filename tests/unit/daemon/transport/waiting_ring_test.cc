@@ -168,7 +168,7 @@ INSTANTIATE_TEST_SUITE_P(Guest, WaitingGuest, testing::Values(1));
 
 TEST_P(WaitingGuest, MemoryQuotaApplies) {
   restart_unattached();
-  ASSERT_TRUE(run->server.lifecycle().set_quota(1, config::Quota::kMemory, 1000));
+  ASSERT_TRUE(run->server.quotas().set_quota(1, config::Quota::kMemory, 1000));
   for (int i = 0; i < 100; ++i) ASSERT_EQ(write(0, "/a/" + std::to_string(i), "1"), "OK");
   EXPECT_LE(connection(1)->outbox.unsent_bytes(), 1000U);
   EXPECT_GT(losses().dropped, 0U);
@@ -190,7 +190,7 @@ TEST_P(WaitingGuest, SecondIntroduceResetsSession) {
 TEST_P(WaitingGuest, ReleaseFreesSlot) {
   restart_unattached();
   EXPECT_EQ(write(2, "/a/1", "1"), "OK");
-  ASSERT_TRUE(run->server.lifecycle().release(1));
+  ASSERT_TRUE(run->server.remover().release(1));
   iterate();
   EXPECT_EQ(run->sessions->open_count(), 2U);
 }

@@ -101,7 +101,7 @@ TEST_F(CleanUp, OnlyLargeDomainsWaitForJournalSpace) {
 TEST_F(CleanUp, F9_KeptNodesPassToDom0InBatches) {
   large_guest();
   EXPECT_EQ(set_perms(*dom0, "/shared", {"n5"}), "OK");
-  server().lifecycle().set_keep_orphans(true);
+  server().node_cleaner().set_keep_orphans(true);
   const auto nodes = core->head.tree().node_count();
   const auto commits = server().counters().commits;
   destroy_domain(5);

@@ -275,7 +275,7 @@ TEST_F(Destruction, F9_KeepOrphansCanChangeAtRunTime) {
   for (const bool keep : {false, true, false}) {
     (void)guest(5);
     EXPECT_EQ(put("/a", {"n5"}), "OK");
-    server().lifecycle().set_keep_orphans(keep);
+    server().node_cleaner().set_keep_orphans(keep);
     destroy_domain(5);
     EXPECT_EQ(read(*dom0, "/a"), keep ? "v" : "ENOENT");
   }
@@ -290,7 +290,7 @@ TEST_F(Destruction, J19_Dom0DoesNotInheritNodesByDefault) {
   }
   destroy_domain(5);
   EXPECT_EQ(call(*dom0, wire::kDirectory, {"/dir"}), "");
-  EXPECT_EQ(server().lifecycle().nodes().size(), 0U);
+  EXPECT_EQ(server().node_cleaner().index().size(), 0U);
 }
 
 TEST_F(Destruction, DetachesRingImmediatelyAndRetriesCleanupAfterJournalError) {

@@ -183,7 +183,7 @@ class LifecycleTest : public testing::Test {
   void expect_index_matches() {
     for (DomId domid = 1; domid < 32; ++domid) {
       if (core->domains.is_permanent(domid)) continue;
-      EXPECT_EQ(nodes_from_index(server().lifecycle().nodes(), domid),
+      EXPECT_EQ(nodes_from_index(server().node_cleaner().index(), domid),
                 nodes_from_tree(core->head.tree(), domid))
           << domid;
     }

@@ -118,11 +118,11 @@ TEST_F(Restart, ReloadedQuotaAppliesToDomainsWithoutOverride) {
   };
   // configure_quota() simulates a reload. The second call restores the default, which restart()
   // also uses as the configured value.
-  ASSERT_TRUE(server().lifecycle().configure_quota(Quota::kNodes, 700));
+  ASSERT_TRUE(server().quotas().configure_quota(Quota::kNodes, 700));
   EXPECT_EQ(call(*dom0, wire::kGetQuota, {"nodes"}), "700");
   EXPECT_EQ(quota("5"), "99");
   EXPECT_EQ(quota("6"), "700");
-  ASSERT_TRUE(server().lifecycle().configure_quota(Quota::kNodes, 8192));
+  ASSERT_TRUE(server().quotas().configure_quota(Quota::kNodes, 8192));
   for (int i = 0; i < 2; ++i) {
     EXPECT_EQ(call(*dom0, wire::kGetQuota, {"nodes"}), "8192");
     EXPECT_EQ(call(*dom0, wire::kGetQuota, {"watches"}), "7") << "not changed by the reload";
