@@ -27,5 +27,7 @@ vxs_fuzz_target(branch_log vxs_transactions)
 vxs_fuzz_target(ingest vxs_ingest)
 vxs_fuzz_target(journal_record vxs_journal)
 vxs_fuzz_target(journal_segment vxs_journal)
-vxs_fuzz_target(ring vxs_transport)
 vxs_fuzz_target(state_stream vxs_migration)
+
+add_subdirectory(core)
+vxs_fuzz_target(core vxs_fuzz_core)

@@ -27,6 +27,8 @@ class Observer {
   /// io: a request was received.
   virtual void request_in(const Peer& client, const protocol::Header& header,
                           std::string_view payload) = 0;
+  /// io: a reply was queued. Unlike the other calls, these are in the order of execution.
+  virtual void reply_queued(const Peer& /*client*/, bool /*ok*/, std::string_view /*payload*/) {}
   /// io: a reply or watch event was sent in full or in part, or can no longer be sent.
   virtual void message_out(logging::TraceDirection direction, const Peer& client,
                            const protocol::Header& header, std::string_view payload) = 0;

@@ -97,6 +97,8 @@ std::optional<ErrorCode> Delivery::send_reply(Connection& connection, const Head
                                         .len = static_cast<std::uint32_t>(payload.size())},
                                  payload, required,
                                  requester_ == &connection ? request_ref_ : RequestRef{});
+  if (observer_.wants(logging::TraceSwitch::kIo))
+    observer_.reply_queued(connection.peer(), !failure, payload);
   mark_waiting(connection, required);
   mark_dirty(connection);
   // If the reply could not be stored for lack of memory, close the connection if it is a socket,

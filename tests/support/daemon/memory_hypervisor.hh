@@ -69,6 +69,12 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     domain.channels.clear();
     raise_domain_exception();
   }
+  // Frees the domids of the dying domains whose pages are no longer mapped.
+  void reap() {
+    std::erase_if(domains_, [](const auto& entry) {
+      return entry.second.info.dying && *entry.second.mappings == 0;
+    });
+  }
   void shutdown(DomId domid, std::uint8_t reason) {
     daemon::DomainInfo& info = at(domid).info;
     if (std::exchange(info.shutdown, true)) return;
@@ -134,6 +140,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
       false;  // The next read_pending() masks the pending ports without reporting them.
   int map_errno = 0;
   int bind_errno = 0;
+  int query_errno = 0;
   Port host_port = 0;              // xsd_port, the port of dom0's ring.
   std::uint64_t unmask_count = 0;  // Number of calls, each of which may unmask several ports.
   int mapped_pages = 0;            // Number of pages currently mapped.
@@ -211,6 +218,10 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     return local;
   }
   daemon::HypervisorResult<Port> bind_domain_exception() override {
+    if (orphaned_.erase(virq_) != 0) {
+      unmask(virq_);
+      return virq_;
+    }
     if (virq_ != 0) return tl::unexpected(EEXIST);
     virq_ = next_port_++;
     ports_[virq_] = {};
@@ -261,6 +272,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     return daemon::LocalRing{.page = std::move(*page), .remote_port = host_port};
   }
   daemon::HypervisorResult<std::optional<daemon::DomainInfo>> domain(DomId domid) override {
+    if (query_errno != 0) return tl::unexpected(query_errno);
     reap();
     const auto found = domains_.find(domid);
     if (found == domains_.end()) return std::nullopt;
@@ -268,6 +280,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   }
   daemon::HypervisorResult<std::vector<daemon::DomainInfo>> domains(
       std::span<const DomId> domids) override {
+    if (query_errno != 0) return tl::unexpected(query_errno);
     reap();
     std::vector<daemon::DomainInfo> all;
     for (const DomId domid : domids) {
@@ -314,11 +327,6 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     bool masked = false;
   };
 
-  void reap() {
-    std::erase_if(domains_, [](const auto& entry) {
-      return entry.second.info.dying && *entry.second.mappings == 0;
-    });
-  }
   void set_pending(Port local) {
     Channel& channel = ports_.at(local);
     if (channel.pending) return;

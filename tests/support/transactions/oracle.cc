@@ -9,12 +9,6 @@ constexpr int kMayRead = 1;
 constexpr int kMayWrite = 2;
 constexpr int kOwner = 4;
 
-std::string parent_of(const std::string& path) {
-  if (path.front() == '@') return "/";
-  const auto slash = path.rfind('/');
-  return slash == 0 ? "/" : path.substr(0, slash);
-}
-
 /// An independent implementation of conformance rule C9, written from the specification.
 int rights(const Caller& caller, const std::vector<protocol::PermEntry>& perms) {
   if (caller.privileged) return kMayRead | kMayWrite | kOwner;
@@ -37,6 +31,16 @@ int rights(const Caller& caller, const std::vector<protocol::PermEntry>& perms) 
 
 }  // namespace
 
+std::string parent_of(const std::string& path) {
+  if (path.front() == '@') return "/";
+  const auto slash = path.rfind('/');
+  return slash == 0 ? "/" : path.substr(0, slash);
+}
+
+bool may_read(const Caller& caller, const std::vector<protocol::PermEntry>& perms) {
+  return (rights(caller, perms) & kMayRead) != 0;
+}
+
 OracleTree::OracleTree(std::vector<protocol::PermEntry> root,
                        std::vector<protocol::PermEntry> introduce,
                        std::vector<protocol::PermEntry> release) {
@@ -57,65 +61,23 @@ OracleReply OracleTree::access_error(const Caller& caller, const std::string& pa
   return (granted & required) != 0 ? "ENOENT" : "EACCES";
 }
 
-OracleReply OracleTree::write(const Caller& caller, const OracleRequest& request, bool& wrote) {
-  const std::string ancestor = existing_ancestor(request.path);
-  if ((rights(caller, nodes_.at(ancestor).perms) & kMayWrite) == 0) return "EACCES";
-  if (ancestor == request.path) {
-    if (request.kind == OperationKind::kMkdir) return std::string("=OK\0", 4);
-    nodes_[request.path].value = request.value;
-    wrote = true;
-    return std::string("=OK\0", 4);
-  }
+void OracleTree::create(const Caller& caller, const std::string& path) {
+  const std::string ancestor = existing_ancestor(path);
   std::vector<protocol::PermEntry> perms = nodes_.at(ancestor).perms;
   if (!caller.privileged) {
     perms[0].domid = caller.domid;
     perms[0].incarnation = caller.incarnation;
   }
-  std::vector<std::string> missing;
-  for (std::string path = request.path; path != ancestor; path = parent_of(path)) {
-    missing.push_back(path);
+  for (std::string missing = path; missing != ancestor; missing = parent_of(missing)) {
+    nodes_[missing].perms = perms;
+    nodes_[parent_of(missing)].children.push_back(missing.substr(missing.rfind('/') + 1));
   }
-  for (auto path = missing.rbegin(); path != missing.rend(); ++path) {
-    const std::string parent = parent_of(*path);
-    nodes_[*path].perms = perms;
-    nodes_[parent].children.push_back(path->substr(parent == "/" ? 1 : parent.size() + 1));
-  }
-  nodes_[request.path].value = request.kind == OperationKind::kWrite ? request.value : "";
-  wrote = true;
-  return std::string("=OK\0", 4);
 }
 
-OracleReply OracleTree::remove(const Caller& caller, const std::string& path, bool& wrote) {
-  const std::string ancestor = existing_ancestor(path);
-  if ((rights(caller, nodes_.at(ancestor).perms) & kMayWrite) == 0) return "EACCES";
-  if (ancestor != path) {
-    return nodes_.contains(parent_of(path)) ? std::string("=OK\0", 4) : "ENOENT";
-  }
-  if (path == "/") return "EINVAL";
-  const std::string parent = parent_of(path);
-  std::erase(nodes_[parent].children, path.substr(parent == "/" ? 1 : parent.size() + 1));
-  const std::string prefix = path + "/";
-  std::erase_if(nodes_, [&](const auto& item) {
-    return item.first == path || item.first.starts_with(prefix);
-  });
-  wrote = true;
-  return std::string("=OK\0", 4);
-}
-
-OracleReply OracleTree::set_perms(const Caller& caller, const OracleRequest& request, bool& wrote) {
-  const auto found = nodes_.find(request.path);
-  if (found == nodes_.end() || (rights(caller, found->second.perms) & kOwner) == 0) {
-    return access_error(caller, request.path, kMayWrite | kOwner);
-  }
-  const auto& old_owner = found->second.perms[0];
-  const auto& new_owner = request.perms[0];
-  if (!caller.privileged &&
-      (old_owner.domid != new_owner.domid || old_owner.incarnation != new_owner.incarnation)) {
-    return "EPERM";
-  }
-  found->second.perms = request.perms;
-  wrote = true;
-  return std::string("=OK\0", 4);
+void OracleTree::remove(const std::string& path) {
+  std::erase(nodes_[parent_of(path)].children, path.substr(path.rfind('/') + 1));
+  nodes_.erase(path);
+  nodes_.erase(nodes_.lower_bound(path + '/'), nodes_.lower_bound(path + '0'));  // '0' follows '/'
 }
 
 OracleReply OracleTree::read(const Caller& caller, const OracleRequest& request) const {
@@ -141,18 +103,49 @@ OracleReply OracleTree::read(const Caller& caller, const OracleRequest& request)
   return "=" + names + '\0';  // test directories always fit in one part
 }
 
-OracleReply OracleTree::run(const Caller& caller, const OracleRequest& request, bool& wrote) {
+OracleReply OracleTree::reply(const Caller& caller, const OracleRequest& request) const {
+  if (request.kind < OperationKind::kWrite) return read(caller, request);
+  const std::string ancestor = existing_ancestor(request.path);
+  const auto& perms = nodes_.at(ancestor).perms;
+  if (request.kind == OperationKind::kSetPerms) {
+    if (ancestor != request.path || (rights(caller, perms) & kOwner) == 0) {
+      return access_error(caller, request.path, kMayWrite | kOwner);
+    }
+    const bool keeps_owner = perms[0].domid == request.perms[0].domid &&
+                             perms[0].incarnation == request.perms[0].incarnation;
+    return keeps_owner || caller.privileged ? kOracleOk : "EPERM";
+  }
+  if ((rights(caller, perms) & kMayWrite) == 0) return "EACCES";
+  if (request.kind != OperationKind::kRm) return kOracleOk;
+  if (request.path == "/") return "EINVAL";
+  return nodes_.contains(parent_of(request.path)) ? kOracleOk : "ENOENT";
+}
+
+bool OracleTree::apply(const Caller& caller, const OracleRequest& request) {
+  const bool exists = nodes_.contains(request.path);
   switch (request.kind) {
     case OperationKind::kWrite:
+      create(caller, request.path);
+      nodes_.at(request.path).value = request.value;
+      return true;
     case OperationKind::kMkdir:
-      return write(caller, request, wrote);
+      create(caller, request.path);
+      return !exists;
     case OperationKind::kRm:
-      return remove(caller, request.path, wrote);
+      if (exists) remove(request.path);
+      return exists;
     case OperationKind::kSetPerms:
-      return set_perms(caller, request, wrote);
+      nodes_.at(request.path).perms = request.perms;
+      return true;
     default:
-      return read(caller, request);
+      return false;
   }
+}
+
+OracleReply OracleTree::run(const Caller& caller, const OracleRequest& request, bool& wrote) {
+  OracleReply result = reply(caller, request);
+  if (result == kOracleOk && apply(caller, request)) wrote = true;
+  return result;
 }
 
 OracleReply to_oracle_reply(OperationKind kind, const OperationReply& reply) {

@@ -35,6 +35,11 @@ struct OracleRequest {
 /// contains only the names.
 using OracleReply = std::string;
 
+inline const OracleReply kOracleOk("=OK\0", 4);
+
+[[nodiscard]] std::string parent_of(const std::string& path);
+[[nodiscard]] bool may_read(const Caller& caller, const std::vector<protocol::PermEntry>& perms);
+
 class OracleTree {
  public:
   OracleTree(std::vector<protocol::PermEntry> root, std::vector<protocol::PermEntry> introduce,
@@ -43,16 +48,20 @@ class OracleTree {
   /// Executes a request and returns its reply. Sets `wrote` to true if the request modified the
   /// tree.
   OracleReply run(const Caller& caller, const OracleRequest& request, bool& wrote);
+  /// The two halves of run(). apply() requires a successful reply, and returns whether it wrote.
+  [[nodiscard]] OracleReply reply(const Caller& caller, const OracleRequest& request) const;
+  bool apply(const Caller& caller, const OracleRequest& request);
+
+  /// Returns `path` itself if it exists.
+  [[nodiscard]] std::string existing_ancestor(std::string path) const;
 
   friend bool operator==(const OracleTree&, const OracleTree&) = default;
   [[nodiscard]] const std::map<std::string, OracleNode>& nodes() const { return nodes_; }
 
  private:
-  OracleReply write(const Caller& caller, const OracleRequest& request, bool& wrote);
-  OracleReply remove(const Caller& caller, const std::string& path, bool& wrote);
-  OracleReply set_perms(const Caller& caller, const OracleRequest& request, bool& wrote);
+  void create(const Caller& caller, const std::string& path);
+  void remove(const std::string& path);
   [[nodiscard]] OracleReply read(const Caller& caller, const OracleRequest& request) const;
-  [[nodiscard]] std::string existing_ancestor(std::string path) const;
   /// Returns the error for a request that cannot access `path`: ENOENT if the node is missing and
   /// its nearest existing ancestor grants the caller one of the `required` rights, otherwise
   /// EACCES.

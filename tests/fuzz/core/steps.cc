@@ -1,0 +1,541 @@
+#include "tests/fuzz/core/steps.hh"
+
+#include "tests/fuzz/core/host.hh"
+
+namespace vxs::fuzz {
+namespace {
+
+using enum MessageType;
+using std::string;
+using std::to_string;
+
+/// Joins the arguments of a request.
+string strings(std::initializer_list<string> parts) {
+  string payload;
+  for (const string& part : parts) payload.append(part) += '\0';
+  return payload;
+}
+
+string home_of(unsigned domid) { return "/local/domain/" + to_string(domid); }
+
+/// The choices of one step. Make at most one in an expression whose order of evaluation is
+/// unspecified, or an input would mean different things to different compilers.
+class Choices {
+ public:
+  explicit Choices(std::span<const unsigned char> block = {}) : block_(block) {}
+
+  /// Returns a number below `count`, which is at most 256.
+  unsigned below(std::size_t count) {
+    if (block_.empty()) return 0;
+    const std::size_t round = next_ / block_.size();  // beyond the end, the bytes are reused
+    return static_cast<unsigned>((block_[next_++ % block_.size()] + 101 * round) % 256 % count);
+  }
+  bool one_in(unsigned count) { return below(count) == count - 1; }
+  template <typename Value>
+  Value of(std::initializer_list<Value> values) {
+    return values.begin()[below(values.size())];
+  }
+
+ private:
+  std::span<const unsigned char> block_;
+  std::size_t next_ = 0;
+};
+
+class Steps {
+ public:
+  explicit Steps(Host& host) : host_(host) {}
+
+  /// Boots two ordinary guests and a third one. Often, dom2 is the driver domain of dom1, and dom3
+  /// is its stub domain.
+  void set_up(Choices choices) {
+    pick_ = choices;
+    host_.client(0).send(kWatch, strings({"/", "kernel"}));
+    toolstack().send(kWatch, strings({"@releaseDomain", "toolstack"}));
+    create("/shared", strings({"b0"}));
+    for (DomId domid = 1; domid <= 3; ++domid) boot(domid);
+    if (pick_.one_in(2)) attach_device(1, 2, 0);
+    if (pick_.one_in(2)) toolstack().send(kSetTarget, strings({"3", "1"}));
+    host_.settle();
+    for (guest_ = 1; guest_ <= 3; ++guest_) {
+      if (pick_.one_in(2)) host_.client(guest_).send(kWatch, strings({"/", "all"}));
+    }
+    host_.settle();
+  }
+
+  void run(Choices choices) {
+    pick_ = choices;
+    const Action action = choose_action();
+    // Steps often involve the same client as the previous one.
+    if (const unsigned index = pick_.below(kClients + 3); index < kClients) index_ = index;
+    guest_ = static_cast<DomId>(index_ == 0 ? 3 : 1 + (index_ - 1) % kGuests);
+    const unsigned pace = pick_.below(8);
+    (this->*action)();
+    if (pace < 5) host_.settle();
+    if (pace == 5) host_.iterate();
+  }
+
+ private:
+  using Action = void (Steps::*)();
+
+  Action choose_action() {
+    // The weights add up to 256. Changing them changes the meaning of the corpus.
+    static constexpr std::pair<Action, unsigned> kActions[] = {{&Steps::write, 30},
+                                                               {&Steps::make_directory, 7},
+                                                               {&Steps::remove, 13},
+                                                               {&Steps::read, 22},
+                                                               {&Steps::set_permissions, 14},
+                                                               {&Steps::grant, 8},
+                                                               {&Steps::watch, 15},
+                                                               {&Steps::unwatch, 4},
+                                                               {&Steps::start_transaction, 16},
+                                                               {&Steps::end_transaction, 18},
+                                                               {&Steps::race, 8},
+                                                               {&Steps::flood, 6},
+                                                               {&Steps::send_garbage, 5},
+                                                               {&Steps::change_speed, 6},
+                                                               {&Steps::reconnect, 4},
+                                                               {&Steps::damage_ring, 4},
+                                                               {&Steps::start_domain, 8},
+                                                               {&Steps::destroy_domain, 7},
+                                                               {&Steps::suspend_or_resume, 6},
+                                                               {&Steps::manage_domain, 9},
+                                                               {&Steps::set_target, 4},
+                                                               {&Steps::add_device, 2},
+                                                               {&Steps::set_quota, 11},
+                                                               {&Steps::control, 2},
+                                                               {&Steps::wait, 7},
+                                                               {&Steps::checkpoint, 3},
+                                                               {&Steps::crash, 7},
+                                                               {&Steps::restart, 4},
+                                                               {&Steps::inject_fault, 6}};
+    unsigned choice = pick_.below(256);
+    for (const auto& [action, weight] : kActions) {
+      if (choice < weight) return action;
+      choice -= weight;
+    }
+    std::abort();
+  }
+
+  // --- arguments ---------------------------------------------------------------
+
+  Client& client() { return host_.client(index_); }
+  /// The step's client if it is privileged, and otherwise the first socket.
+  Client& toolstack() { return index_ == guest_ ? host_.client(kToolstack) : client(); }
+  [[nodiscard]] unsigned own_domid() const { return index_ <= kGuests ? index_ : 0; }
+  unsigned any_guest() { return 1 + pick_.below(kGuests); }
+  string any_domid() {
+    return pick_.of<const char*>({"1", "2", "3", "4", "1", "2", "3", "4", "1", "2", "3", "4", "0",
+                                  "0", "9", kAnyDomain.c_str()});
+  }
+
+  /// Usually the latest open transaction of `sender`, and rarely an ID that it has not received.
+  TxId transaction(const Client& sender) {
+    const unsigned choice = pick_.below(32);
+    if (choice == 31) return 1;
+    if (choice < 8 || sender.transactions.empty()) return 0;
+    return choice < 12 ? sender.transactions.front() : sender.transactions.back();
+  }
+
+  string name() {
+    const string text =
+        pick_.of({"a", "b", "a", "b", "a-b", "ab", "a/b", "a/a/a", "name", "data", "c", ""});
+    return text.empty() ? string(900, 'x') : text;
+  }
+
+  /// A path that is invalid, special, or at one of the limits on length.
+  string unusual_path() {
+    if (pick_.one_in(2)) {
+      return pick_.of({"", "/local/domain/", "/local/domain/1/", "/shared//a", "/shared/a b",
+                       "data/../a", "@a", "@releaseDomain", "@introduceDomain", "/local",
+                       "/local/domain", "/local/domain/10/a"});
+    }
+    string text = pick_.of({"/shared/", "data/", "/local/domain/1/data/"});
+    for (unsigned depth = pick_.of({0U, 0U, 0U, 0U, 0U, 8U, 60U}); depth > 0; --depth) text += "d/";
+    const std::size_t limit = pick_.of({2048U, 2048U + 16, 3072U - 16, 3072U});
+    text.resize(limit + pick_.below(2), 'x');
+    return text;
+  }
+
+  /// Often a recent path or a neighbour of it, so that steps interact.
+  string path() {
+    const unsigned choice = pick_.below(16);
+    string text = recent_paths_[pick_.of({0U, 0U, 0U, 1U, 1U, 2U, 3U})];
+    if (choice == 15) return unusual_path();
+    if (choice == 5) {
+      text = transactions::test::parent_of(text);
+    } else if (choice >= 6 && choice <= 8) {
+      text = (text == "/" ? text : text + '/') + name();
+    } else if (choice == 9 || choice == 10) {
+      const auto& nodes = host_.model().world().head.nodes();
+      text = std::next(nodes.begin(), pick_.below(std::min<std::size_t>(nodes.size() - 2, 256)))
+                 ->first;
+    } else if (choice == 11) {
+      text = home_of(any_guest()) + "/name";
+    } else if (choice >= 12) {
+      text = (choice == 12 ? "/shared/" : home_of(guest_) + "/data/") + name();
+    }
+    if (text != recent_paths_.front()) {
+      recent_paths_.pop_back();
+      recent_paths_.push_front(text);
+    }
+    const string home = home_of(own_domid()) + '/';
+    return text.starts_with(home) && pick_.one_in(2) ? text.substr(home.size()) : text;
+  }
+
+  string value() {
+    const unsigned choice = pick_.below(16);
+    if (choice < 13) return string(choice % 3, "ab\0"[choice / 6]);
+    return string(pick_.of({9U, 500U, 1900U, 2016U, 2017U, 2024U, 2025U, 4000U}), 'v');
+  }
+
+  string permissions(unsigned usual_owner) {
+    string list(1, "nnnrbw"[pick_.below(6)]);
+    list += strings({pick_.one_in(4) ? any_domid() : to_string(usual_owner)});
+    for (unsigned count = pick_.of({0U, 1U, 1U, 1U, 2U, 2U, 4U, 5U}); count > 0; --count) {
+      list += "brwn"[pick_.below(4)];
+      list += strings({any_domid()});
+    }
+    return list;
+  }
+
+  // --- requests from any client ------------------------------------------------
+
+  void send(MessageType type, const string& payload) {
+    client().send(type, payload, transaction(client()));
+  }
+
+  void write() {
+    const string node = path();
+    send(kWrite, strings({node}) + value());
+  }
+  void make_directory() { send(kMkdir, strings({path()})); }
+  void remove() { send(kRm, strings({path()})); }
+
+  void read() {
+    const MessageType type =
+        pick_.of({kRead, kRead, kDirectory, kDirectory, kGetPerms, kDirectoryPart});
+    string payload = strings({path()});
+    if (type == kDirectoryPart) payload += strings({pick_.of({"0", "0", "2", "3", "3000", "-1"})});
+    send(type, payload);
+  }
+
+  void set_permissions() {
+    const string node = path();
+    send(kSetPerms, strings({node}) + permissions(own_domid()));
+  }
+
+  void watch() {
+    const string node = pick_.one_in(4) ? pick_.of({"/", "@releaseDomain", "@introduceDomain",
+                                                    "@releaseDomain/1", "@introduceDomain/4"})
+                                        : path();
+    const std::size_t length = pick_.of({1U, 1U, 1U, 1U, 2U, 2U, 0U, 1000U, 3200U, 4075U});
+    string payload = strings({node, string(length, 't')});
+    if (pick_.one_in(3)) payload += strings({pick_.of({"0", "1", "1", "2", "3", "-1"})});
+    send(kWatch, payload);
+  }
+
+  void unwatch() {
+    if (client().id() == 0) return;
+    if (pick_.one_in(3)) return send(kResetWatches, strings({""}));
+    const auto& watches = host_.model().sessions().at(client().id()).watcher.watches();
+    if (watches.empty() || pick_.one_in(4)) return send(kUnwatch, strings({path(), "t"}));
+    const Watch& chosen = watches[pick_.below(watches.size())];
+    send(kUnwatch, strings({chosen.path, chosen.token}));
+  }
+
+  void start_transaction() {
+    client().send(kTransactionStart, strings({""}), pick_.one_in(16) ? transaction(client()) : 0);
+  }
+
+  /// Ends a transaction of the step's client, or of the next client that has one.
+  void end_transaction() {
+    for (unsigned i = 0; i < kClients && client().transactions.empty(); ++i)
+      index_ = (index_ + 1) % kClients;
+    auto& open = client().transactions;
+    const TxId id = open.empty() ? 0 : open[pick_.below(open.size())];
+    std::erase(open, id);
+    client().send(kTransactionEnd, strings({pick_.one_in(8) ? "F" : "T"}), id);
+  }
+
+  /// Runs transactions, during each of which another client changes a node that they have used.
+  void race() {
+    Client& other = host_.client(pick_.below(kClients));
+    const MessageType type = pick_.of({kRead, kDirectory, kGetPerms, kMkdir, kRm, kWrite});
+    const MessageType change = pick_.of({kWrite, kWrite, kRm, kSetPerms});
+    const unsigned rounds = pick_.of({1U, 1U, 1U, 1U, 2U, 7U});
+    const string used = path();
+    path();
+    const string changed =
+        strings({recent_paths_.front()}) + (change == kSetPerms ? permissions(guest_) : "");
+    for (unsigned round = 0; round < rounds && spend(5); ++round) {
+      client().send(kTransactionStart, strings({""}));
+      host_.settle();
+      if (client().transactions.empty()) return;
+      const TxId id = client().transactions.back();
+      client().transactions.pop_back();
+      client().send(type, strings({used}) + (type == kWrite ? "0" : ""), id);
+      client().send(kWrite, strings({"data/result"}), id);
+      other.send(change, changed + (change == kWrite ? to_string(round) : ""));
+      host_.settle();
+      client().send(kTransactionEnd, strings({"T"}), id);
+    }
+  }
+
+  /// Sends enough similar requests to fill a ring, a queue, a quota or a batch of a clean-up.
+  void flood() {
+    const MessageType type =
+        pick_.of({kMkdir, kMkdir, kWrite, kWrite, kRead, kWatch, kTransactionStart});
+    const unsigned count = pick_.of({3U, 6U, 6U, 12U, 24U, 40U, 110U});
+    const string padding(pick_.of({0U, 0U, 900U, 1900U}), 'y');
+    const TxId id = type == kTransactionStart ? 0 : transaction(client());
+    const string node = path();
+    for (unsigned i = 0; i < count && spend(type == kWatch || type == kTransactionStart ? 8 : 1);
+         ++i) {
+      const string unique = to_string(i) + padding;
+      if (type == kWatch) {
+        client().send(type, strings({node, unique}));
+      } else {
+        client().send(type, strings({type == kRead ? node : node + '/' + unique}), id);
+      }
+    }
+  }
+
+  /// A guest sends any type of message, with plausible or arbitrary arguments.
+  void send_garbage() {
+    index_ = guest_;
+    const auto type = static_cast<MessageType>(pick_.below(29));
+    string payload =
+        pick_.of<string>({"", "", strings({"1"}), strings({"2", "1", "1"}), strings({"data"})});
+    for (unsigned count = pick_.of({0U, 0U, 1U, 3U, 8U}); count > 0; --count) {
+      const unsigned byte = pick_.below(256);
+      payload += byte < 192 ? "\0\0\0/@anT01x-"[byte % 12] : static_cast<char>(byte);
+    }
+    send(type, payload);
+  }
+
+  // --- connections -------------------------------------------------------------
+
+  void change_speed() {
+    client().read_limit = pick_.of<std::size_t>({0, 0, 0, 301, SIZE_MAX, SIZE_MAX});
+    client().write_limit = pick_.of<std::size_t>({SIZE_MAX, SIZE_MAX, SIZE_MAX, 0, 301});
+    trace("connection {} reads {} and writes {}", client().id(), client().read_limit,
+          client().write_limit);
+    if (!pick_.one_in(3)) return;
+    // Stop in the middle of a request.
+    client().write_limit = pick_.of({7U, 20U});
+    write();
+    host_.iterate();
+    client().write_limit = 0;
+  }
+
+  void reconnect() {
+    if (index_ >= kToolstack) return host_.reconnect_socket(index_);
+    host_.request_ring_reset(guest_);
+  }
+
+  void damage_ring() {
+    if (pick_.one_in(3))
+      return host_.client(guest_).send_oversized(
+          pick_.of({4097U, 0x10000U, 0x7fff'ffffU, 0x8000'0000U, ~15U, ~0U}));
+    const std::size_t offset = protocol::kRingReqCons + 4 * pick_.below(7);
+    host_.damage_ring(guest_, offset,
+                      pick_.of({1U, 2U, 16U, 1024U, 1025U, 0x8000'0000U, ~1023U, ~0U}));
+  }
+
+  // --- the toolstack -----------------------------------------------------------
+
+  void create(const string& node, const string& list, TxId id = 0) {
+    toolstack().send(kMkdir, strings({node}), id);
+    toolstack().send(kSetPerms, strings({node}) + list, id);
+  }
+
+  void grant() {
+    const string node =
+        pick_.one_in(8) ? pick_.of({"/", "@releaseDomain", "@introduceDomain"}) : path();
+    const TxId id = transaction(toolstack());
+    create(node, permissions(pick_.below(kGuests + 1)), id);
+  }
+
+  void introduce(unsigned domid) {
+    toolstack().send(kIntroduce, strings({to_string(domid), "1", to_string(kStorePort)}));
+  }
+
+  void create_home(DomId domid) {
+    create(home_of(domid), strings({"n0", 'r' + to_string(domid)}));
+    create(home_of(domid) + "/data", strings({'n' + to_string(domid)}));
+  }
+
+  void boot(DomId domid) {
+    if (!host_.create_domain(domid)) return;
+    create_home(domid);
+    introduce(domid);
+  }
+
+  /// Creates a domain with the next free domid. Each stage can be left out.
+  void start_domain() {
+    for (unsigned tries = 0; !host_.create_domain(guest_); guest_ = guest_ % kGuests + 1) {
+      if (++tries == kGuests) return;
+    }
+    if (own_domid() != 0) index_ = guest_;
+    if (pick_.one_in(4))
+      toolstack().send(kSetFeature, strings({to_string(guest_), to_string(pick_.below(17))}));
+    if (!pick_.one_in(4)) create_home(guest_);
+    if (!pick_.one_in(4)) introduce(guest_);
+  }
+
+  void destroy_domain() {
+    if (pick_.one_in(4)) toolstack().send(kRelease, strings({to_string(guest_)}));
+    host_.destroy_domain(guest_);
+    if (pick_.one_in(3)) boot(guest_);
+  }
+
+  void suspend_or_resume() {
+    if (!pick_.one_in(3)) host_.shut_down_domain(guest_, pick_.of<std::uint8_t>({0, 2, 2, 5}));
+    if (pick_.one_in(3)) return;
+    if (!pick_.one_in(4)) host_.settle();
+    const bool is_soft_reset = pick_.one_in(3);
+    host_.resume_domain(guest_, is_soft_reset);
+    if (is_soft_reset || pick_.one_in(2)) return introduce(guest_);  // as xenopsd does
+    if (!pick_.one_in(4)) toolstack().send(kResume, strings({to_string(guest_)}));
+  }
+
+  void manage_domain() {
+    const MessageType type =
+        pick_.of({kIntroduce, kIntroduce, kIntroduce, kRelease, kRelease, kResume,
+                  kIsDomainIntroduced, kGetDomainPath, kGetFeature, kSetFeature});
+    string payload = strings({pick_.one_in(16) ? "x" : any_domid()});
+    if (type == kIntroduce)
+      payload += strings({"1", to_string(kStorePort + (pick_.one_in(8) ? 1 : 0))});
+    if (type == kSetFeature) payload += strings({to_string(pick_.below(17))});
+    toolstack().send(type, payload);
+    if (pick_.one_in(8)) host_.change_handle(guest_);
+  }
+
+  void set_target() { toolstack().send(kSetTarget, strings({any_domid(), any_domid()})); }
+
+  void attach_device(unsigned frontend, unsigned backend, TxId id) {
+    recent_paths_[0] = home_of(frontend) + "/device";
+    recent_paths_[1] = home_of(backend) + "/backend/" + to_string(frontend);
+    create(recent_paths_[0], strings({'n' + to_string(frontend), 'r' + to_string(backend)}), id);
+    create(recent_paths_[1], strings({'n' + to_string(backend), 'r' + to_string(frontend)}), id);
+  }
+
+  void add_device() {
+    const unsigned backend = pick_.below(kGuests + 1);
+    attach_device(guest_, backend, transaction(toolstack()));
+  }
+
+  void set_quota() {
+    const string quota =
+        pick_.of({"nodes", "nodes", "memory", "memory", "memory", "watches", "outstanding",
+                  "transactions", "transaction-nodes", "transaction-requests", "node-permissions",
+                  "path-max", "node-size", "soft-memory"});
+    const unsigned unit = quota.ends_with("memory") ? pick_.of({100U, 1000U, 4000U})
+                          : quota == "node-size" || quota == "path-max" ? 5
+                                                                        : 1;
+    const string limit = to_string(unit * pick_.of({0U, 1U, 2U, 2U, 3U, 4U, 5U, 8U, 20U}));
+    const string domid = to_string(guest_);
+    switch (pick_.below(8)) {
+      case 0:
+        toolstack().send(kSetQuota, strings({quota, limit}));
+        return toolstack().send(kGetQuota, strings({quota}));
+      case 1:
+        if (quota != "soft-memory")
+          toolstack().send(kControl, strings({"quota", "set", quota, limit}));
+        return toolstack().send(kGetQuota, strings({domid, quota}));
+      default:
+        return toolstack().send(kSetQuota, strings({domid, quota, limit}));
+    }
+  }
+
+  void control() {
+    const string domid = to_string(guest_);
+    toolstack().send(
+        kControl,
+        pick_.of({strings({"check"}), strings({"quota", domid}), strings({"quota", "max", "-r"}),
+                  strings({"vxs-enable-ring", domid}), strings({"vxs-quota", domid}),
+                  strings({"vxs-nodes", domid}), strings({"vxs-clients"}),
+                  strings({"vxs-transactions"}), strings({"vxs-watches", recent_paths_[0]}),
+                  strings({"vxs-watches", "@releaseDomain"})}));
+    // What `vxs status` asks for.
+    (void)host_.daemon().server().zombies().find();
+    (void)host_.daemon().server().introduced().disabled_guests();
+  }
+
+  // --- time and faults ---------------------------------------------------------
+
+  void wait() {
+    if (pick_.one_in(6)) return host_.rest();
+    host_.pass_time(1000 * pick_.of({30, 300, 1100, 6000, 6000, 21'000, 61'000}));
+  }
+
+  void checkpoint() {
+    trace("the daemon writes a checkpoint");
+    host_.daemon().write_checkpoint();
+  }
+
+  void crash() {
+    if (spend(10)) host_.crash_later(pick_.below(pick_.of({6U, 6U, 40U})));
+  }
+
+  void restart() {
+    if (!spend(10)) return;
+    if (pick_.one_in(8)) return host_.blame_crashes_on(guest_);
+    if (pick_.one_in(6)) host_.fail_xen(false, true);
+    host_.restart(pick_.one_in(3), [this] {
+      if (pick_.one_in(3)) host_.destroy_domain(guest_);
+      if (pick_.one_in(2)) host_.create_domain(guest_);
+    });
+  }
+
+  void inject_fault() {
+    const unsigned amount = pick_.below(6);
+    switch (pick_.below(8)) {
+      case 0:
+        return host_.lose_notifications();
+      case 1:
+        return host_.fail_xen(amount % 3 == 1, amount % 3 == 2);
+      case 2:
+      case 3:
+      case 4:
+        return host_.fail_journal(amount / 2, pick_.of({1U, 1U, 2U, 6U}));
+      default:
+        return host_.fill_journal(amount == 0 ? 0 : kJournalBudget / 16 * (8 + amount));
+    }
+  }
+
+  /// Limits the expensive steps of an input, so that each runs for a fraction of a second.
+  bool spend(int cost) { return (budget_ -= cost) >= 0; }
+
+  inline static const string kAnyDomain = to_string(kDomIdAny);
+
+  Host& host_;
+  Choices pick_;
+  unsigned index_ = kToolstack;  ///< the step's client
+  DomId guest_ = 1;              ///< the step's guest: its client, unless that is privileged
+  std::deque<string> recent_paths_{"/shared/a", "/shared", "/local/domain/1/data", "/"};
+  int budget_ = 300;
+};
+
+}  // namespace
+
+void run_steps(std::span<const unsigned char> input, const std::function<void(Host&)>& inspect) {
+  const std::size_t blocks = std::min(input.size() / kStepBytes, kMaxSteps + 1);
+  if (blocks == 0) return;
+  Choices settings(input.first(kStepBytes));
+  Host host({.keeps_orphans = settings.one_in(6),
+             .has_small_limits = settings.one_in(4),
+             .has_unique_ids = settings.one_in(2)});
+  Steps steps(host);
+  steps.set_up(settings);
+  for (std::size_t block = 1; block < blocks; ++block)
+    steps.run(Choices(input.subspan(block * kStepBytes, kStepBytes)));
+  if (inspect) inspect(host);
+  host.rest();
+  host.client(kToolstack).send(kControl, strings({"check"}));
+  host.settle();
+  host.restart(false);
+  host.rest();
+}
+
+}  // namespace vxs::fuzz

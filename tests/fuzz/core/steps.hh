@@ -1,0 +1,24 @@
+// Interprets a fuzzer's input as a sequence of steps on a Host.
+//
+// An input is a sequence of blocks of kStepBytes. The first configures the host, and each of the
+// others is one step. Every choice in a step takes one byte, so that a mutation changes one choice.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <span>
+
+namespace vxs::fuzz {
+
+class Host;
+
+inline constexpr std::size_t kStepBytes = 16;
+/// Later steps are ignored.
+inline constexpr std::size_t kMaxSteps = 96;
+
+/// Runs the steps, and aborts if an invariant is violated. Calls `inspect` after the last one,
+/// while the daemon may still be in the middle of its work.
+void run_steps(std::span<const unsigned char> input,
+               const std::function<void(Host&)>& inspect = {});
+
+}  // namespace vxs::fuzz
