@@ -61,7 +61,7 @@ void audit_accounts(daemon::Server& server, const Model& model) {
             "dom{} is charged {} for {} unsent bytes", domid, memory.queue, unsent);
     require(unsent <= 2 * session.highest_memory_quota + 2 * protocol::kMaxPayload, kQuota,
             "dom{} exceeds its memory quota with {} unsent bytes", domid, unsent);
-    if (connection->branch_loader) continue;
+    if (connection->branch_loader || session.may_repeat_request()) continue;
     std::int64_t bytes = 0;
     for (const auto& [id, transaction] : session.transactions) bytes += transaction.bytes();
     compare("open transactions", account.usage(Quota::kTransactions).used,
@@ -85,7 +85,7 @@ void audit_leftovers(daemon::Server& server, const Model& model) {
   std::size_t transactions = 0;
   for (const auto& [id, session] : model.sessions()) {
     watches += session.watcher.watches().size();
-    transactions += session.transactions.size();
+    transactions += session.transactions.size() + (session.may_repeat_request() ? 1 : 0);
   }
   require(server.connection_count() == model.sessions().size(), kLifetime, "a connection leaks");
   require(server.watches().size() == watches, kQuota, "a watch leaks");

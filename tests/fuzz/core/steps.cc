@@ -1,5 +1,7 @@
 #include "tests/fuzz/core/steps.hh"
 
+#include <random>
+
 #include "tests/fuzz/core/host.hh"
 
 namespace vxs::fuzz {
@@ -22,13 +24,13 @@ string home_of(unsigned domid) { return "/local/domain/" + to_string(domid); }
 /// unspecified, or an input would mean different things to different compilers.
 class Choices {
  public:
-  explicit Choices(std::span<const unsigned char> block = {}) : block_(block) {}
+  explicit Choices(std::span<const unsigned char> block = {})
+      : block_(block), more_(block.empty() ? 1 : 1U + block.back() * 65537U + block[1] * 257U) {}
 
   /// Returns a number below `count`, which is at most 256.
   unsigned below(std::size_t count) {
-    if (block_.empty()) return 0;
-    const std::size_t round = next_ / block_.size();  // beyond the end, the bytes are reused
-    return static_cast<unsigned>((block_[next_++ % block_.size()] + 101 * round) % 256 % count);
+    if (next_ >= block_.size()) return static_cast<unsigned>(more_() % count);
+    return static_cast<unsigned>(block_[next_++] % count);
   }
   bool one_in(unsigned count) { return below(count) == count - 1; }
   template <typename Value>
@@ -39,6 +41,7 @@ class Choices {
  private:
   std::span<const unsigned char> block_;
   std::size_t next_ = 0;
+  std::minstd_rand more_;  ///< for the choices beyond the end of the block
 };
 
 class Steps {
@@ -56,8 +59,8 @@ class Steps {
     if (pick_.one_in(2)) attach_device(1, 2, 0);
     if (pick_.one_in(2)) toolstack().send(kSetTarget, strings({"3", "1"}));
     host_.settle();
-    for (guest_ = 1; guest_ <= 3; ++guest_) {
-      if (pick_.one_in(2)) host_.client(guest_).send(kWatch, strings({"/", "all"}));
+    for (DomId domid = 1; domid <= 3; ++domid) {
+      if (pick_.one_in(2)) host_.client(domid).send(kWatch, strings({"/", "all"}));
     }
     host_.settle();
   }
@@ -66,8 +69,7 @@ class Steps {
     pick_ = choices;
     const Action action = choose_action();
     // Steps often involve the same client as the previous one.
-    if (const unsigned index = pick_.below(kClients + 3); index < kClients) index_ = index;
-    guest_ = static_cast<DomId>(index_ == 0 ? 3 : 1 + (index_ - 1) % kGuests);
+    if (const unsigned index = pick_.below(kClients + 3); index < kClients) select(index);
     const unsigned pace = pick_.below(8);
     (this->*action)();
     if (pace < 5) host_.settle();
@@ -79,7 +81,8 @@ class Steps {
 
   Action choose_action() {
     // The weights add up to 256. Changing them changes the meaning of the corpus.
-    static constexpr std::pair<Action, unsigned> kActions[] = {{&Steps::write, 30},
+    static constexpr std::pair<Action, unsigned> kActions[] = {{&Steps::write, 26},
+                                                               {&Steps::interleave, 16},
                                                                {&Steps::make_directory, 7},
                                                                {&Steps::remove, 13},
                                                                {&Steps::read, 22},
@@ -87,18 +90,18 @@ class Steps {
                                                                {&Steps::grant, 8},
                                                                {&Steps::watch, 15},
                                                                {&Steps::unwatch, 4},
-                                                               {&Steps::start_transaction, 16},
-                                                               {&Steps::end_transaction, 18},
-                                                               {&Steps::race, 8},
+                                                               {&Steps::start_transaction, 11},
+                                                               {&Steps::end_transaction, 12},
+                                                               {&Steps::race, 7},
                                                                {&Steps::flood, 6},
                                                                {&Steps::send_garbage, 5},
                                                                {&Steps::change_speed, 6},
                                                                {&Steps::reconnect, 4},
                                                                {&Steps::damage_ring, 4},
-                                                               {&Steps::start_domain, 8},
-                                                               {&Steps::destroy_domain, 7},
+                                                               {&Steps::start_domain, 11},
+                                                               {&Steps::destroy_domain, 5},
                                                                {&Steps::suspend_or_resume, 6},
-                                                               {&Steps::manage_domain, 9},
+                                                               {&Steps::manage_domain, 8},
                                                                {&Steps::set_target, 4},
                                                                {&Steps::add_device, 2},
                                                                {&Steps::set_quota, 11},
@@ -118,10 +121,20 @@ class Steps {
 
   // --- arguments ---------------------------------------------------------------
 
+  void select(unsigned index) {
+    index_ = index;
+    guest_ = static_cast<DomId>(index == 0 ? 3 : 1 + (index - 1) % kGuests);
+  }
   Client& client() { return host_.client(index_); }
   /// The step's client if it is privileged, and otherwise the first socket.
   Client& toolstack() { return index_ == guest_ ? host_.client(kToolstack) : client(); }
   [[nodiscard]] unsigned own_domid() const { return index_ <= kGuests ? index_ : 0; }
+  /// The step's guest or, if that is a stub domain, often its target.
+  unsigned guest_or_target() {
+    const auto& domains = host_.model().world().domains;
+    const DomId target = domains.contains(guest_) ? domains.at(guest_).target : kDomIdInvalid;
+    return target != kDomIdInvalid && pick_.one_in(2) ? target : guest_;
+  }
   unsigned any_guest() { return 1 + pick_.below(kGuests); }
   string any_domid() {
     return pick_.of<const char*>({"1", "2", "3", "4", "1", "2", "3", "4", "1", "2", "3", "4", "0",
@@ -172,7 +185,8 @@ class Steps {
     } else if (choice == 11) {
       text = home_of(any_guest()) + "/name";
     } else if (choice >= 12) {
-      text = (choice == 12 ? "/shared/" : home_of(guest_) + "/data/") + name();
+      text = choice == 12 ? "/shared/" : home_of(guest_or_target()) + "/data/";
+      text += name();
     }
     if (text != recent_paths_.front()) {
       recent_paths_.pop_back();
@@ -250,11 +264,33 @@ class Steps {
   /// Ends a transaction of the step's client, or of the next client that has one.
   void end_transaction() {
     for (unsigned i = 0; i < kClients && client().transactions.empty(); ++i)
-      index_ = (index_ + 1) % kClients;
+      select((index_ + 1) % kClients);
     auto& open = client().transactions;
     const TxId id = open.empty() ? 0 : open[pick_.below(open.size())];
     std::erase(open, id);
     client().send(kTransactionEnd, strings({pick_.one_in(8) ? "F" : "T"}), id);
+  }
+
+  void use_tree() {
+    (this->*pick_.of({&Steps::write, &Steps::write, &Steps::read, &Steps::read,
+                      &Steps::make_directory, &Steps::remove, &Steps::set_permissions}))();
+  }
+
+  /// Runs a whole transaction, with another step in the middle.
+  void interleave() {
+    const unsigned owner = index_;
+    client().send(kTransactionStart, strings({""}));
+    host_.settle();
+    for (unsigned count = 1 + pick_.below(3); count > 0; --count) use_tree();
+    host_.settle();
+    select(pick_.one_in(3) ? guest_or_target() : pick_.below(kClients));
+    (this->*pick_.of({choose_action(), choose_action(), &Steps::use_tree, &Steps::use_tree,
+                      &Steps::use_tree, &Steps::grant, &Steps::set_quota,
+                      &Steps::destroy_domain}))();
+    host_.settle();
+    select(owner);
+    if (pick_.one_in(2)) use_tree();
+    end_transaction();
   }
 
   /// Runs transactions, during each of which another client changes a node that they have used.

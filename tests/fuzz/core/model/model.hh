@@ -23,6 +23,8 @@ struct Session {
     std::optional<std::map<TxId, Transaction>> undo{};
   };
 
+  [[nodiscard]] bool may_repeat_request() const { return latest && latest->undo; }
+
   Sender sender;
   Watcher watcher{};
   std::map<TxId, Transaction> transactions{};

@@ -194,13 +194,17 @@ std::vector<Operation> Transaction::check_commit() const {
 }
 
 void Transaction::check_no_commit(const Reply& reply) const {
-  const auto is_empty = [](const Replay& state) { return !state.differs && state.writes.empty(); };
+  // The end of a domain changes the reply to GET_PERMS in the old versions too.
+  const bool reads_permissions = std::ranges::any_of(
+      log_, [](const Entry& entry) { return entry.operation.kind == OperationKind::kGetPerms; });
+  const auto is_empty = [&](const Replay& state) {
+    return state.writes.empty() && (!state.differs || reads_permissions);
+  };
   const auto conflicts = [](const Replay& state) { return state.differs || state.refusal_differs; };
   const Replay merged = replay(world_->head);
   bool is_correct = false;
   if (reply == kOk) {
-    is_correct =
-        on_any_base([](const Replay& state) { return state.writes.empty(); }) || is_empty(merged);
+    is_correct = on_any_base(is_empty) || (merged.writes.empty() && !merged.differs);
   } else if (reply == "EAGAIN") {
     const bool may_duplicate_name = domid_ == 0 && std::ranges::any_of(merged.writes, writes_name);
     is_correct = conflicts(merged) || gives_node_to_dead_domain() || may_duplicate_name ||
