@@ -380,17 +380,26 @@ Branch::Attempt Branch::attempt() const noexcept {
   return {.base_seq = base_seq_, .changes = work_->changes()};
 }
 
+std::optional<Conflict> Branch::find_dead_domain_conflict() const {
+  if (const auto position = work_->outdated_permission_read()) {
+    return Conflict{.path = std::string(log_[*position].operation.path),
+                    .request = OperationKind::kGetPerms};
+  }
+  // In the retry, this SET_PERMS fails with ENOENT or names a new domain.
+  for (const store::Change& change : work_->changes()) {
+    if (change.kind == store::ChangeKind::kSetPerms && change.perms->has_dead_owner())
+      return Conflict{.path = std::string(change.path), .request = OperationKind::kSetPerms};
+  }
+  return std::nullopt;
+}
+
 Decision Branch::decide(const Head& head) {
   using Kind = Decision::Kind;
   if (poisoned_) return {.kind = Kind::kRefused, .error = ErrorCode::kNomem};
   if (!doomed()) outcome_.reset();
   if (!outcome_) catch_up();
   if (!doomed() && !has_changes()) return {.kind = Kind::kNoChanges, .base_seq = base_seq_};
-  if (const auto position = doomed() ? std::nullopt : work_->outdated_permission_read()) {
-    conflict_ = {.path = std::string(log_[*position].operation.path),
-                 .request = OperationKind::kGetPerms};
-  }
-
+  if (!doomed()) conflict_ = find_dead_domain_conflict();
   if (!doomed() && !reads_unchanged_in(head)) {
     rebased_.reset();
     WorkingTree merged(head, limits_ != nullptr);

@@ -204,6 +204,8 @@ class Branch {
   // Replay.
   /// Returns the first request whose reply may differ on `head`, or nullptr.
   const Operation* find_changed_input(const Head& head);
+  /// Finds a reply that has changed without a change to the tree, because a domain was destroyed.
+  [[nodiscard]] std::optional<Conflict> find_dead_domain_conflict() const;
   /// Applies the rest of the log to `work`, until `steps` run out. If a request has a different
   /// reply or exceeds a quota, returns that request, and `work` must be discarded.
   const Operation* replay(WorkingTree& work, std::size_t& steps);

@@ -72,6 +72,22 @@ void add_quota(config::Quota quota, std::uint32_t value, std::vector<std::string
 
 }  // namespace
 
+Result<void> check_stock_can_load(daemon::Server& server) {
+  server.lifecycle().rescan();
+  if (server.remover().has_dead_domains() || server.lifecycle().needs_rescan())
+    return rejected("The clean-up after a destroyed domain has not finished. Try again.");
+  for (const auto& [owner, account] : server.accounts().all()) {
+    if (server.domains().is_introduced(owner.domid) ||
+        account->usage(config::Quota::kNodes).used == 0)
+      continue;
+    return rejected(fmt::format(
+        "Domain {} owns nodes but has not been introduced, which would make C "
+        "xenstored abort. Try again when the domain is running or its nodes are removed.",
+        owner.domid));
+  }
+  return {};
+}
+
 std::vector<std::string> split_args(std::string_view text, std::string_view separators) {
   std::vector<std::string> args;
   for (auto offset = text.find_first_not_of(separators); offset != std::string_view::npos;

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "daemon/config/config.hh"
+#include "daemon/server/server.hh"
 #include "daemon/session/session_slot.hh"
 #include "daemon/supervisor/protocol/handover.hh"
 #include "protocol/wire.hh"
@@ -21,6 +22,10 @@
 #include "store/tree/tree.hh"
 
 namespace vxs::swap {
+
+/// Fails while a domain is being created or removed. C xenstored aborts if the owner of a node has
+/// no ring in the state stream; version 4.17 does so in its own live update too.
+[[nodiscard]] Result<void> check_stock_can_load(daemon::Server& server);
 
 /// Returns a C xenstored command line that matches `config` and `quotas` as closely as possible. It
 /// contains the settings that differ from C xenstored's defaults, followed by -U. If `command_line`

@@ -98,7 +98,7 @@ std::string StockUpdate::format_long_transactions() const {
 
 bool StockUpdate::step() {
   const auto finished = transactions_finished();
-  if (finished && !*finished) return true;
+  if (finished && (!*finished || deps_.server.has_more_work())) return true;
   const std::string error_text = finished ? hand_over() : finished.error().text();
   cancel();
   deps_.server.live_update().finish(error_text);
@@ -128,7 +128,8 @@ std::string StockUpdate::hand_over() {
       supervisor::file_identity(status) != identity_) {
     return "The file has changed since it was validated. Try again.";
   }
-  if (const auto checked = check_no_domain_being_created(); !checked) return checked.error().text();
+  if (const auto checked = swap::check_stock_can_load(deps_.server); !checked)
+    return checked.error().text();
   // The event channel ports stay bound only while a descriptor for their handle remains open.
   if (deps_.hypervisor != nullptr)
     deps_.supervisor.keep(kEventFdName, deps_.hypervisor->event_fd());
@@ -140,7 +141,7 @@ std::string StockUpdate::hand_over() {
   VXS_CRASH_POINT("swap-held");
   auto result = deps_.quiesce();
   VXS_CRASH_POINT("swap-quiesced");
-  if (result) result = check_no_domain_being_created();
+  if (result) result = swap::check_stock_can_load(deps_.server);
   if (result) result = write_handover(*fd_numbers);
   if (result) {
     spdlog::info("live update: exiting; the supervisor will execute {}", request_->file);
@@ -246,21 +247,6 @@ Result<void> StockUpdate::write_handover(const std::map<std::string, int>& fd_nu
   // writing it.
   if (!handed_over) (void)deps_.env.remove_file(plan.renames.back().first);
   return handed_over;
-}
-
-Result<void> StockUpdate::check_no_domain_being_created() const {
-  for (const auto& [owner, account] : deps_.server.accounts().all()) {
-    const Domain* domain = deps_.server.domains().find(owner.domid);
-    if (domain == nullptr || domain->introduced || domain->incarnation != owner.incarnation ||
-        account->usage(config::Quota::kNodes).used == 0) {
-      continue;
-    }
-    return rejected(
-        fmt::format("Domain {} owns nodes but has not been introduced, which would make C "
-                    "xenstored abort. Try again when the domain is running.",
-                    owner.domid));
-  }
-  return {};
 }
 
 std::optional<LiveConnection> StockUpdate::export_unattached_ring(const SessionSlot& slot) const {

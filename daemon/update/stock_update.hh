@@ -66,9 +66,6 @@ class StockUpdate {
   /// Performs the handover and exits. Returns only if the handover is rejected, with the reason.
   [[nodiscard]] std::string hand_over();
   [[nodiscard]] Result<void> write_handover(const std::map<std::string, int>& fd_numbers);
-  /// Fails while a toolstack is creating a domain. C xenstored 4.17 does not survive its own live
-  /// update in that state either.
-  [[nodiscard]] Result<void> check_no_domain_being_created() const;
   /// Exports a ring that could not be attached since the last restart. C xenstored serves the ring
   /// if it can, and otherwise tracks the domain so that it can report its destruction. Returns
   /// nullopt if `slot` does not belong to such a ring.

@@ -54,25 +54,22 @@ struct PermTable::Impl {
   }
 };
 
-bool PermSet::is_visible(const protocol::PermEntry& entry) const {
-  if (&entry == &entries_.front() || !entry.can_die()) return true;
-  const auto& is_dead = table_->impl_->is_dead;
-  return !is_dead || !is_dead(entry);
+bool PermSet::is_dead(const protocol::PermEntry& entry) const {
+  return entry.can_die() && table_->impl_->is_dead && table_->impl_->is_dead(entry);
 }
 
 std::vector<protocol::PermEntry> PermSet::visible_entries() const {
   std::vector<protocol::PermEntry> visible;
   visible.reserve(entries_.size());
   for (const protocol::PermEntry& entry : entries_) {
-    if (is_visible(entry)) visible.push_back(entry);
+    if (visible.empty() || !is_dead(entry)) visible.push_back(entry);
   }
   return visible;
 }
 
 std::size_t PermSet::visible_count() const {
   std::size_t count = 1;
-  for (const protocol::PermEntry& entry : entries().subspan(1))
-    count += is_visible(entry) ? 1U : 0U;
+  for (const protocol::PermEntry& entry : entries().subspan(1)) count += is_dead(entry) ? 0U : 1U;
   return count;
 }
 

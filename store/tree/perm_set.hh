@@ -26,11 +26,13 @@ class PermSet {
   /// only.
   [[nodiscard]] std::vector<protocol::PermEntry> visible_entries() const;
   [[nodiscard]] std::size_t visible_count() const;
+  /// Whether the owner is a destroyed domain. Owner thread only.
+  [[nodiscard]] bool has_dead_owner() const { return is_dead(entries_.front()); }
 
  private:
   friend class PermTable;
   friend class PermRef;
-  [[nodiscard]] bool is_visible(const protocol::PermEntry& entry) const;
+  [[nodiscard]] bool is_dead(const protocol::PermEntry& entry) const;
   std::vector<protocol::PermEntry> entries_;
   std::size_t hash_ = 0;
   std::uint32_t references_ = 0;
