@@ -343,6 +343,11 @@ void Branch::set_working_tree(std::unique_ptr<WorkingTree> work) {
   update_charge();
 }
 
+void Branch::set_caller(const Caller& caller) {
+  caller_ = caller;
+  set_working_tree(new_working_tree(work_->base()));
+}
+
 bool Branch::catch_up(std::size_t steps) {
   if (is_complete(*work_)) return true;
   while (const Operation* failed = replay(*work_, steps)) doom(work_->base(), *failed);

@@ -85,6 +85,8 @@ class Branch {
 
   [[nodiscard]] TxId id() const noexcept { return id_; }
   [[nodiscard]] const Caller& caller() const noexcept { return caller_; }
+  /// Changes the caller's rights. The earlier requests are replayed with them, by catch_up().
+  void set_caller(const Caller& caller);
   /// The start time of the transaction, as passed to the constructor.
   [[nodiscard]] std::int64_t started_us() const noexcept { return started_us_; }
   [[nodiscard]] const BranchStart& start() const noexcept { return start_; }

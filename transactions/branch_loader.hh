@@ -19,8 +19,8 @@ class BranchLoader {
   using Branches = std::map<TxId, std::unique_ptr<Branch>>;
 
   /// The current version of `head` becomes the base of every branch, however long the loading
-  /// takes. It must not be older than any version that the transactions have seen. `caller` and
-  /// `options.key` must be the original ones.
+  /// takes. It must not be older than any version that the transactions have seen.
+  /// `options.key` must be the original one.
   BranchLoader(Head head, const Caller& caller, const BranchOptions& options)
       : base_(std::move(head)), caller_(caller), options_(options) {}
 
@@ -28,6 +28,11 @@ class BranchLoader {
   /// log may move or grow between calls. Fails if decode_entry() fails, if an open transaction is
   /// started again, or if another entry refers to a transaction that is not open.
   [[nodiscard]] Result<bool, BranchLogError> advance(std::string_view log, std::size_t steps);
+  /// See Branch::set_caller().
+  void set_caller(const Caller& caller) {
+    caller_ = caller;
+    for (const auto& [id, branch] : open_) branch->set_caller(caller);
+  }
   /// Returns the transactions that are open at the end of the log.
   [[nodiscard]] Branches take() noexcept { return std::move(open_); }
 

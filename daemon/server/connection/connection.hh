@@ -84,9 +84,12 @@ class Connection {
     return account ? peer_.caller.domid : CrashLedger::kHost;
   }
   /// Sets the domain on whose behalf this client may act (SET_TARGET). kDomIdInvalid clears it.
-  void set_target(DomId target, Incarnation incarnation) noexcept {
+  /// This applies to its open transactions too.
+  void set_target(DomId target, Incarnation incarnation) {
     peer_.caller.target = target;
     peer_.caller.target_incarnation = incarnation;
+    for (const auto& [id, branch] : branches) branch->set_caller(peer_.caller);
+    if (branch_loader) branch_loader->set_caller(peer_.caller);
   }
   [[nodiscard]] bool has_feature(Feature bit) const noexcept { return (peer_.features & bit) != 0; }
   /// Returns the origin for this connection's next record. The first call looks up in /proc which

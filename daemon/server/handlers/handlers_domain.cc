@@ -86,6 +86,7 @@ Reply handle_set_target(HandlerContext& context, const Request& request) {
   if (!domid) return reply_error(domid.error());
   const auto target = protocol::parse_domid(strings.items[1], EmptyDomId::kReject);
   if (!target) return reply_error(target.error());
+  if (context.remover.is_dead(*target)) return reply_error(ErrorCode::kNoent);
   return change_reply(context.introduced.set_target(*domid, *target));
 }
 

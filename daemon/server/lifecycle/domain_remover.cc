@@ -67,7 +67,7 @@ Result<void, ErrorCode> DomainRemover::destroy(DomId domid, std::string_view rea
 }
 
 Result<void, ErrorCode> DomainRemover::remove_domain(DomId domid, Completes completes) {
-  VXS_TRY(introduced_.prepare_removal(domid));
+  introduced_.prepare_removal(domid);
   const Domain& domain = *domains_.find(domid);
   Connection* const connection = introduced_.connection_of(domid);
   const bool was_introduced = domain.introduced;

@@ -261,18 +261,21 @@ void IntroducedDomains::stop_serving(DomId domid) {
     connection->receives_events = false;
     connection->outbox.clear();
   }
+  revoke_stub_domains(domid);
 }
 
-Result<void, ErrorCode> IntroducedDomains::prepare_removal(DomId domid) {
-  for (const DomId id : domains_.stub_domains_for(domid)) {
-    VXS_TRY(recorder_.record(store::DomainTarget{.domid = id, .target = kDomIdInvalid},
-                             Completes::kStep));
-    apply_target(id);
+void IntroducedDomains::revoke_stub_domains(DomId target) {
+  for (const DomId stub : domains_.stub_domains_for(target)) {
+    recorder_.force_record(store::DomainTarget{.domid = stub, .target = kDomIdInvalid});
+    apply_target(stub);
   }
+}
+
+void IntroducedDomains::prepare_removal(DomId domid) {
+  revoke_stub_domains(domid);
   // The history can attribute records to the domain only until its removal.
   Connection* const connection = connection_of(domid);
   if (connection != nullptr && !journal_.failing()) connections_.abandon_transactions(*connection);
-  return {};
 }
 
 void IntroducedDomains::disconnect(DomId domid, Connection* connection) {

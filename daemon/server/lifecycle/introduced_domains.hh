@@ -71,14 +71,16 @@ class IntroducedDomains {
   void assume_suspended(DomId domid) { shutdown_reasons_[domid] = kShutdownSuspend; }
 
   // --- the steps of a removal; see DomainRemover -------------------------------
-  /// Detaches the ring and discards its output. Writes no record.
+  /// Detaches the ring, discards its output, and takes the domain's rights from its stub domains.
   void stop_serving(DomId domid);
   /// Clears the stub domain targets that refer to the domain, and ends its transactions.
-  [[nodiscard]] Result<void, protocol::ErrorCode> prepare_removal(DomId domid);
+  void prepare_removal(DomId domid);
   /// Frees the ring and the connection, if any, of a domain whose removal has been recorded.
   void disconnect(DomId domid, Connection* connection);
 
  private:
+  /// Takes effect even if the journal rejects the records.
+  void revoke_stub_domains(DomId target);
   /// Attaches the ring and records the introduction. On failure, the ring is left detached.
   [[nodiscard]] Result<void, protocol::ErrorCode> attach(DomId domid, std::uint64_t gfn,
                                                          Port remote_port, Completes completes);
