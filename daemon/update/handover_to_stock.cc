@@ -75,7 +75,7 @@ void add_quota(config::Quota quota, std::uint32_t value, std::vector<std::string
 Result<void> check_stock_can_load(daemon::Server& server) {
   server.lifecycle().rescan();
   if (server.remover().has_dead_domains() || server.lifecycle().needs_rescan())
-    return rejected("The clean-up after a destroyed domain has not finished. Try again.");
+    return rejected("The nodes of a destroyed domain are still being removed. Try again.");
   for (const auto& [owner, account] : server.accounts().all()) {
     if (server.domains().is_introduced(owner.domid) ||
         account->usage(config::Quota::kNodes).used == 0)

@@ -45,9 +45,6 @@ Result<void> UpdatePreparation::quiesce() const {
   if (!save_state()) {
     return io_error("timed out waiting for the latest journal records to become durable");
   }
-  // C xenstored cannot restore a node whose owner does not exist.
-  if (deps_.server.remover().has_dead_domains())
-    return rejected("the nodes of a destroyed domain are still being removed; try again");
   // The history may still lag. It catches up from the journal when vxenstored next runs on this
   // host.
   deps_.history.stop(kSwapHistoryTimeout, [this] { deps_.supervisor.heartbeat(); });

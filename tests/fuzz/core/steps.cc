@@ -48,8 +48,7 @@ class Steps {
  public:
   explicit Steps(Host& host) : host_(host) {}
 
-  /// Boots two ordinary guests and a third one. Often, dom2 is the driver domain of dom1, and dom3
-  /// is its stub domain.
+  /// Boots three guests, of which some may be driver domains or stub domains.
   void set_up(Choices choices) {
     pick_ = choices;
     host_.client(0).send(kWatch, strings({"/", "kernel"}));
@@ -58,6 +57,7 @@ class Steps {
     for (DomId domid = 1; domid <= 3; ++domid) boot(domid);
     if (pick_.one_in(2)) attach_device(1, 2, 0);
     if (pick_.one_in(2)) toolstack().send(kSetTarget, strings({"3", "1"}));
+    if (pick_.one_in(3)) toolstack().send(kSetTarget, strings({"2", "3"}));
     host_.settle();
     for (DomId domid = 1; domid <= 3; ++domid) {
       if (pick_.one_in(2)) host_.client(domid).send(kWatch, strings({"/", "all"}));
@@ -281,6 +281,7 @@ class Steps {
     const unsigned owner = index_;
     client().send(kTransactionStart, strings({""}));
     host_.settle();
+    if (pick_.one_in(2)) recent_paths_.front() = home_of(guest_or_target()) + "/data";
     for (unsigned count = 1 + pick_.below(3); count > 0; --count) use_tree();
     host_.settle();
     select(pick_.one_in(3) ? guest_or_target() : pick_.below(kClients));
@@ -289,7 +290,7 @@ class Steps {
                       &Steps::destroy_domain}))();
     host_.settle();
     select(owner);
-    if (pick_.one_in(2)) use_tree();
+    for (unsigned count = pick_.below(3); count > 0; --count) use_tree();
     end_transaction();
   }
 
@@ -422,6 +423,7 @@ class Steps {
   void destroy_domain() {
     if (pick_.one_in(4)) toolstack().send(kRelease, strings({to_string(guest_)}));
     host_.destroy_domain(guest_);
+    if (pick_.one_in(6)) host_.destroy_domain(static_cast<DomId>(guest_or_target()));
     if (pick_.one_in(3)) boot(guest_);
   }
 
