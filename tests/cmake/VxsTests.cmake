@@ -10,11 +10,9 @@ set(VXS_TEST_BIN ${PROJECT_BINARY_DIR}/tests/bin)
 #   sanitize       CI runs it under ASan and UBSan: the unit tests, and the code that guests reach.
 #   sanitize_long  Only `tests/long asan` does that.
 #   threads        `tests/long tsan` runs it under TSan.
-#   guest_input    tools/dev/coverage runs it.
 #
 # The target LABEL_tests builds the programs that the tests with that label need.
-foreach(label unit integration crash system bench lint default pool sanitize sanitize_long threads
-    guest_input)
+foreach(label unit integration crash system bench lint default pool sanitize sanitize_long threads)
   add_custom_target(${label}_tests)
 endforeach()
 

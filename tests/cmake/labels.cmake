@@ -10,7 +10,7 @@ function(vxs_test_labels variable test tier)
     # Further attacks, faults and workloads.
     "abuse_test.(Guests/Flood|History|HistoryQuota|MinimalJournal)"
     "app_crash_test.(FullDisk|FullTraceDisk)"
-    "fuzz_replay_.*"
+    "fuzz_replay_.*" corpus_handover_test
     "kill_soak_(all|all_on_disk|daemon|guests_load|load|points_ha)"
     collusion_test confinement_old_kernel outage_test restart_leaks session_crash_test swap_soak
     transport_crash_test transport_integration_test tree_collision_test

@@ -1,7 +1,12 @@
 #include "tests/support/stock_daemon.hh"
 
+#include <fcntl.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+
 #include <filesystem>
 
+#include "store/base/descriptor.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/fakexen_library.hh"
@@ -35,6 +40,17 @@ StockDaemon::StockDaemon(const std::string& kind, const std::string& rundir,
         return ChildProcess(command_for(kind, rundir, domains, machine, options));
       }()) {
   wait_for_daemon_ready(process_, socket_path_, rundir + "/output", kDefaultTimeout);
+}
+
+int StockDaemon::listen_in(const std::string& rundir) {
+  const Descriptor fd(::socket(AF_UNIX, SOCK_STREAM, 0));
+  sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
+  (rundir + "/socket").copy(address.sun_path, sizeof address.sun_path - 1);
+  if (::bind(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 ||
+      ::listen(fd.get(), 5) != 0) {
+    throw std::system_error(errno, std::generic_category(), "cannot listen in " + rundir);
+  }
+  return ::fcntl(fd.get(), F_DUPFD, 100);  // Stay clear of the descriptors that the shell uses.
 }
 
 StockDaemon StockDaemon::start_c(const std::string& rundir, const std::string& domains,

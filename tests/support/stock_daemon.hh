@@ -30,6 +30,9 @@ class StockDaemon {
   static StockDaemon start_oxenstored(const std::string& rundir, const std::string& domains = "",
                                       const std::string& machine = "");
 
+  // Creates the socket that a daemon inherits if it is started with -U. The caller closes it.
+  [[nodiscard]] static int listen_in(const std::string& rundir);
+
   [[nodiscard]] pid_t pid() const { return process_.pid(); }
   [[nodiscard]] const std::string& socket_path() const { return socket_path_; }
   [[nodiscard]] ChildProcess& process() { return process_; }

@@ -1,3 +1,5 @@
+set(VXS_TIER integration)
+
 # The model shares no logic with the product. See README.md.
 vxs_test_library(vxs_fuzz_model
   SOURCES
@@ -24,4 +26,9 @@ if(VXS_FUZZ)
   set_property(TARGET vxs_server vxs_supervisor vxs_transactions vxs_transport vxs_tree
     APPEND PROPERTY COMPILE_OPTIONS -fno-sanitize-coverage=trace-cmp)
   target_compile_options(vxs_daemon PRIVATE -O0)  # Only its start-up sequence runs.
+else()
+  vxs_test(corpus_handover_test
+    SOURCES handover_test.cc
+    LINK vxs_fuzz_core vxs_test_support
+    RUNS fakexen)
 endif()

@@ -58,6 +58,7 @@ class Host final : private Probe {
   // --- faults ------------------------------------------------------------------
   /// Crashes the daemon after it has called the journal, Xen or the observer `calls` more times.
   void crash_later(unsigned calls);
+  void cancel_crash() { conditions_.may_crash = false; }
   /// Kills the daemon, or stops it together with its supervisor. Calls `meanwhile` and restarts it.
   void restart(bool is_clean, const std::function<void()>& meanwhile = {});
   /// Restarts the daemon as if work for the guest had crashed it twice, which disables its ring.

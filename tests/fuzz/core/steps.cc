@@ -557,7 +557,7 @@ class Steps {
 
 }  // namespace
 
-void run_steps(std::span<const unsigned char> input, const std::function<void(Host&)>& inspect) {
+void run_steps(std::span<const unsigned char> input, const std::function<void(Host&)>& finish) {
   const std::size_t blocks = std::min(input.size() / kStepBytes, kMaxSteps + 1);
   if (blocks == 0) return;
   Choices settings(input.first(kStepBytes));
@@ -568,7 +568,10 @@ void run_steps(std::span<const unsigned char> input, const std::function<void(Ho
   steps.set_up(settings);
   for (std::size_t block = 1; block < blocks; ++block)
     steps.run(Choices(input.subspan(block * kStepBytes, kStepBytes)));
-  if (inspect) inspect(host);
+  finish(host);
+}
+
+void check_final_state(Host& host) {
   host.rest();
   host.client(kToolstack).send(kControl, strings({"check"}));
   host.settle();

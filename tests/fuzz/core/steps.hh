@@ -16,9 +16,12 @@ inline constexpr std::size_t kStepBytes = 16;
 /// Later steps are ignored.
 inline constexpr std::size_t kMaxSteps = 96;
 
-/// Runs the steps, and aborts if an invariant is violated. Calls `inspect` after the last one,
-/// while the daemon may still be in the middle of its work.
+/// Lets the daemon finish its work, and checks its state before and after a restart.
+void check_final_state(Host& host);
+
+/// Runs the steps, and aborts if an invariant is violated. Calls `finish` after the last one, while
+/// the daemon may still be in the middle of its work.
 void run_steps(std::span<const unsigned char> input,
-               const std::function<void(Host&)>& inspect = {});
+               const std::function<void(Host&)>& finish = check_final_state);
 
 }  // namespace vxs::fuzz

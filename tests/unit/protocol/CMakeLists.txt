@@ -14,4 +14,4 @@ vxs_test(protocol_test
     ring_page_test.cc
     wire_test.cc
   LINK vxs_base vxs_protocol rapidcheck rapidcheck_gtest
-  LABELS guest_input sanitize)
+  LABELS sanitize)

@@ -11,4 +11,4 @@ vxs_test(transactions_test
     resume_test.cc
     rights_test.cc
   LINK vxs_test_oracle rapidcheck rapidcheck_gtest
-  LABELS guest_input sanitize)
+  LABELS sanitize)

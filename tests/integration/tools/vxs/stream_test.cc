@@ -276,24 +276,11 @@ TEST_F(ImportFromStock, Bug_H9_PreservesDomainsWithUniqueId) {
   }
 }
 
-int listen_on(const std::string& path) {
-  const int fd = socket(AF_UNIX, SOCK_STREAM, 0);
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  std::strncpy(address.sun_path, path.c_str(), sizeof address.sun_path - 1);
-  EXPECT_EQ(bind(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address), 0);
-  EXPECT_EQ(listen(fd, 5), 0);
-  const int high_fd =
-      fcntl(fd, F_DUPFD, 100);  // Stay clear of the descriptors that the shell uses.
-  close(fd);
-  return high_fd;
-}
-
 class ExportToStock : public StreamTest {
  protected:
   /// Starts the packaged C xenstored from the stream in `file_`.
   StockDaemon start_stock(const FakeMachine& machine) {
-    const int fd = listen_on(rundir_.path() + "/socket");
+    const int fd = StockDaemon::listen_in(rundir_.path());
     write_file(rundir_.path() + "/state_dump",
                transform_stream(support::contents(file_), [fd](wire::Record& record) {
                  if (auto* global = std::get_if<wire::Global>(&record)) global->socket_fd = fd;

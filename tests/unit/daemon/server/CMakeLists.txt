@@ -31,4 +31,4 @@ vxs_test(server_test
     watches/watch_index_test.cc
     watches/watch_model_test.cc
   LINK vxs_journal vxs_server vxs_test_support rapidcheck rapidcheck_gtest
-  LABELS guest_input sanitize)
+  LABELS sanitize)

@@ -12,5 +12,5 @@ vxs_test(transport_test
     slots_test.cc
     waiting_ring_test.cc
   LINK vxs_journal vxs_transport vxs_test_session vxs_test_support
-  LABELS guest_input sanitize threads
+  LABELS sanitize threads
   TSAN_ONLY *Hostile*)

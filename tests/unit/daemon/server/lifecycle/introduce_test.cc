@@ -233,6 +233,44 @@ TEST_F(Introduce, F11_TargetDoesNotCarryOverToReusedDomid) {
   EXPECT_EQ(core->domains.find(7)->target, kDomIdInvalid);
 }
 
+TEST_F(Introduce, F11_OpenTransactionLosesRightsOfDestroyedTarget) {
+  auto& stub = guest(7);
+  (void)guest(5, 2);
+  EXPECT_EQ(call(*dom0, wire::kSetTarget, {"7", "5"}), "OK");
+  EXPECT_EQ(put("/channel", {"n0", "b5"}), "OK");
+  EXPECT_EQ(call(stub, wire::kTransactionStart, {""}), "1");
+  EXPECT_EQ(call(stub, wire::kWrite, {"/channel", "early"}, 1), "OK");
+  destroy_domain(5);
+  EXPECT_EQ(call(stub, wire::kRead, {"/channel"}, 1), "EACCES");
+  EXPECT_EQ(call(stub, wire::kTransactionEnd, {"T"}, 1), "EAGAIN");
+  EXPECT_EQ(read(*dom0, "/channel"), "v");
+}
+
+TEST_F(Introduce, F11_StubDomainLosesRightsBeforeCleanUpEnds) {
+  auto& stub = guest(7);
+  (void)guest(5, 2);
+  EXPECT_EQ(call(*dom0, wire::kSetTarget, {"7", "5"}), "OK");
+  EXPECT_EQ(put("/mine", {"n5"}), "OK");
+  journal.append_errno = ENOSPC;
+  destroy_domain(5);
+  EXPECT_EQ(read(*dom0, "/mine"), "v");
+  EXPECT_EQ(read(stub, "/mine"), "EACCES");
+  EXPECT_EQ(call(*dom0, wire::kSetTarget, {"7", "5"}), "ENOENT");
+}
+
+TEST_F(Introduce, F9_TransactionCannotGiveNodeToDestroyedDomain) {
+  (void)guest(5);
+  EXPECT_EQ(put("/device", {"n0"}), "OK");
+  EXPECT_EQ(call(*dom0, wire::kTransactionStart, {""}), "1");
+  EXPECT_EQ(call(*dom0, wire::kSetPerms, {"/device", "n5"}, 1), "OK");
+  destroy_domain(5);
+  EXPECT_EQ(call(*dom0, wire::kTransactionEnd, {"T"}, 1), "EAGAIN");
+  EXPECT_EQ(call(*dom0, wire::kTransactionStart, {""}), "2");
+  EXPECT_EQ(call(*dom0, wire::kSetPerms, {"/device", "n5"}, 2), "ENOENT");
+  EXPECT_EQ(call(*dom0, wire::kTransactionEnd, {"T"}, 2), "OK");
+  EXPECT_EQ(get_perms("/device"), "n0");
+}
+
 TEST_F(Introduce, J4_HandlesStubDomainAndTargetDestroyedTogether) {
   (void)guest(7);
   (void)guest(5, 2);
