@@ -49,6 +49,12 @@ vxs_test(crash_attribution_test
   LINK vxs_test_support
   RUNS fakexen planted_bug vxenstored vxs)
 
+# The sanitizers also replace operator new.
+vxs_preload_library(failing_new failing_new.cc)
+vxs_add_test(allocation_failures
+  PYTHON allocation_failure_test.py
+  RUNS failing_new simulated_host)
+
 vxs_test_library(vxs_crash_model
   SOURCES model.cc
   LINK vxs_test_history)

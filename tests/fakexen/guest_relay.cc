@@ -1,8 +1,8 @@
 // usage: guest-relay MACHINE_DIRECTORY DOMID [hold]
 //
 // A guest for the Python tests. It creates the domain and prints its store port. It then relays
-// each request from the socket on standard input to the ring, and returns the reply. It destroys
-// the domain when the socket is closed.
+// each request from the socket on standard input to the ring, and returns the reply and the watch
+// events that precede it. It destroys the domain when the socket is closed.
 //
 // With `hold`, it only maps a page of an existing domain until its input ends.
 #include <sys/socket.h>
@@ -31,10 +31,11 @@ void relay(vxs::support::FakeGuest& guest) {
     std::string payload(header.size, '\0');
     if (!receive(payload.data(), payload.size())) return;
     const auto reply = guest.call(header.type, payload, header.transaction);
-    header.type = reply.type;
-    header.size = static_cast<std::uint32_t>(reply.payload.size());
-    const std::string bytes =
-        std::string(reinterpret_cast<const char*>(&header), sizeof header) + reply.payload;
+    std::string bytes;
+    for (const auto& [path, token] : guest.take_events())
+      vxs::support::encode(vxs::support::kWatchEvent, 0, 0, vxs::support::zstrings({path, token}),
+                           bytes);
+    vxs::support::encode(reply.type, header.request, header.transaction, reply.payload, bytes);
     if (::send(STDIN_FILENO, bytes.data(), bytes.size(), 0) < 0) return;
   }
 }

@@ -48,7 +48,8 @@ extern "C" long syscall(long number, ...) noexcept {
   va_end(list);
   if (number == kLandlockRestrictSelf) {
     allow_path_in("FAKEXEN_DIR", kUseDirectory, args[0], next);
-    for (const char* file : {"FAKE_BOOT_ID_FILE", "PLANTED_BUG_KILL_FILE", "FAKE_CLOCK_FILE"}) {
+    for (const char* file :
+         {"FAKE_BOOT_ID_FILE", "PLANTED_BUG_KILL_FILE", "FAKE_CLOCK_FILE", "FAILING_NEW_FILE"}) {
       allow_path_in(file, kReadAndWrite, args[0], next);
     }
   }

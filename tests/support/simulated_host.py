@@ -36,7 +36,7 @@ def has_exited(pid):
 
 
 class Guest(WireClient):
-    """A domain and its ring. It receives no watch events."""
+    """A domain and its ring. It receives watch events only during a request."""
 
     def __init__(self, machine, domid):
         super().__init__()
