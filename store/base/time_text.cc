@@ -86,9 +86,10 @@ std::optional<std::int64_t> parse_utc_time(std::string_view text) noexcept {
   using namespace std::chrono;  // NOLINT(google-build-using-namespace): for chrono types
   std::array<std::int64_t, 6> fields{};
   constexpr std::string_view kSeparators = "--T::";
+  constexpr std::array kLimits{9999, 12, 31, 23, 59, 59};
   for (std::size_t i = 0; i < fields.size(); ++i) {
     const auto number = consume_number(text);
-    if (!number || *number > 9999) return std::nullopt;
+    if (!number || *number > kLimits[i]) return std::nullopt;
     fields[i] = *number;
     if (i == kSeparators.size()) break;
     if (!text.starts_with(kSeparators[i])) return std::nullopt;
