@@ -17,12 +17,17 @@ void append_signature(std::string& out, std::string_view role, std::string_view 
   out += " +0000\n";
 }
 
+/// A forged date must not overflow when it is converted to microseconds and added to another.
+std::int64_t clamp_commit_date(std::int64_t seconds) {
+  return std::clamp<std::int64_t>(seconds, 0, std::int64_t{1} << 39);
+}
+
 /// Extracts the timestamp from "author name <mail> 1700000000 +0000".
 std::int64_t parse_signature_time(std::string_view line) {
   const std::size_t mail = line.rfind("> ");
   if (mail == std::string_view::npos) return 0;
   line.remove_prefix(mail + 2);
-  return consume_integer<std::int64_t>(line).value_or(0);
+  return clamp_commit_date(consume_integer<std::int64_t>(line).value_or(0));
 }
 
 /// Extracts the host from "committer name <mail@host> 1700000000 +0000".
@@ -73,8 +78,8 @@ std::optional<ParsedCommit> parse_commit(std::string_view text) {
       commit.latest_time = commit.committer_time = parse_signature_time(line);
       commit.host = parse_signature_host(line);
     } else if (line.starts_with(kLatestHeader)) {
-      commit.latest_time = parse_integer<std::int64_t>(line.substr(kLatestHeader.size()))
-                               .value_or(commit.latest_time);
+      if (const auto date = parse_integer<std::int64_t>(line.substr(kLatestHeader.size())))
+        commit.latest_time = clamp_commit_date(*date);
     }
   }
   if (!has_tree) return std::nullopt;

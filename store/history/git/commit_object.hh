@@ -24,7 +24,7 @@ struct CommitFields {
 };
 void append_commit(std::string& out, const CommitFields& commit);
 
-/// The string views point into the text passed to parse_commit().
+/// The string views point into the text passed to parse_commit(). Dates are within 0 to 2^39.
 struct ParsedCommit {
   ObjectId tree;
   std::vector<ObjectId> parents;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <ranges>
 #include <span>
 
 #include "protocol/path.hh"
@@ -32,7 +33,9 @@ HistoryCommit record_as_commit(const HistoryCommit& enclosing, std::size_t index
   HistoryCommit record;
   record.id = enclosing.id;
   record.tree = enclosing.tree;
-  record.parents = enclosing.parents;
+  // A forged commit can have thousands of parents as well as thousands of records.
+  for (const ObjectId& parent : enclosing.parents | std::views::take(2))
+    record.parents.push_back(parent);
   record.time_us = fields.time_us.value_or(enclosing.time_us);
   record.committer_time = enclosing.committer_time;
   record.latest_time = enclosing.latest_time;

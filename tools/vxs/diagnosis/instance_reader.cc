@@ -76,6 +76,15 @@ Result<std::int64_t> earliest_date_since(const reader::Repository& repository,
   return earliest_us;
 }
 
+/// Establishes the order that the model requires, even if the sequence numbers are forged.
+void enforce_seq_order(std::vector<Record>& records) {
+  Seq limit = ~Seq{0} - 1;  // The maximum stands for a cutoff after all records.
+  for (Record& record : records | std::views::reverse) {
+    limit = std::min(limit, record.stamp.seq);
+    record.stamp.seq = limit;
+  }
+}
+
 class InstanceReader {
  public:
   InstanceReader(const reader::Repository& repository, const InstanceLocation& location)
@@ -115,6 +124,7 @@ class InstanceReader {
               "a report, in which withheld-N stands for text that only its sender has (see --keep "
               "in 'vxs help report')");
     }
+    enforce_seq_order(history_.records);
     instance_.history = std::move(history_);
     return std::move(instance_);
   }
@@ -271,7 +281,8 @@ class InstanceReader {
     std::erase_if(gaps_, is_passed);
     const InstanceCommit start = *std::exchange(gap_start_, std::nullopt);
     const ObjectId after = VXS_TRY(tree_of(next.parent));
-    Record record{.stamp = {next.time_us, next.seq - 1, {}, true}, .gap_since_us = start.time_us};
+    const Seq seq = std::max(next.seq - 1, instance_.commits.back().seq);
+    Record record{.stamp = {next.time_us, seq, {}, true}, .gap_since_us = start.time_us};
     VXS_TRY(compare_trees(record, start.tree, after));
     history_.records.push_back(std::move(record));
     return {};

@@ -8,6 +8,7 @@ import json
 import os
 import pathlib
 import re
+import resource
 import struct
 import subprocess
 import tarfile
@@ -427,6 +428,58 @@ class RecipientTest(Fixture):
         self.assertIn("unpack it", self.vxs("log", status=(3,)))
         (self.dir / "original/refs").rename(self.dir / "refs")
         self.assertIn("refs is missing", self.vxs("log", source=self.dir / "original", status=(3,)))
+
+
+class ForgedNumbersTest(Fixture):
+    """vxs may refuse such a history, but must not crash or exhaust its limits. See also fuzz_history."""
+
+    def setUp(self):
+        super().setUp()
+        with SimulatedHost() as host:
+            host.boot()
+            guest = host.start_vm("web")
+            host.write(f"/local/domain/0/backend/vif/{guest.domid}/0/online", 0)
+            host.destroy_vm(guest)
+            host.sync()
+            host.vxs("report", "-o", self.file)
+        self.copy = self.unpack()
+        self.commits = [git(self.copy, "cat-file", "commit", each)
+                        for each in git(self.copy, "rev-list", "--reverse", "--first-parent", "main").split()]
+        self.vxs("vms", "dom1", source=self.copy)
+
+    def query_forgery(self, replacements, *query):
+        """`replacements` maps positions in `commits` to their new text."""
+        head = ""
+        for position, original in enumerate(self.commits):
+            commit = re.sub(rb"(?m)^parent \w+", f"parent {head}".encode(), replacements.get(position, original))
+            head = object_id(b"commit", commit).hex()
+            path = self.copy / "objects" / head[:2] / head[2:]
+            path.parent.mkdir(exist_ok=True)
+            path.write_bytes(zlib.compress(b"commit %d\0" % len(commit) + commit))
+        (self.copy / "refs/heads/main").write_text(head + "\n")
+
+        def set_limits():
+            for kind, limit in (resource.RLIMIT_CPU, 20), (resource.RLIMIT_DATA, 512 << 20), (resource.RLIMIT_CORE, 0):
+                resource.setrlimit(kind, (limit, limit))
+        result = run_vxs("-R", self.copy, *query, statuses=(0, 1, 3, 4, 5), preexec_fn=set_limits)
+        self.assertNotIn("bad_alloc", result.stderr)
+
+    def test_sequence_numbers(self):
+        for position, commit in enumerate(self.commits):
+            for seq in (0, 100, 2**64 - 1):
+                with self.subTest(position=position, seq=seq):
+                    self.query_forgery({position: re.sub(rb"\nSeq: \d+", b"\nSeq: %d" % seq, commit)}, "why", "dom1")
+
+    def test_dates(self):
+        seconds = 67634987146256071  # In microseconds, it wraps around to just below 2**63.
+        forged = {position: re.sub(rb"> \d+", b"> %d" % seconds, re.sub(rb"\nTime: .*", b"", commit))
+                  for position, commit in enumerate(self.commits) if position > 4}
+        for query in (["top", "time", "--intervals", "10000"], ["why", "dom1"], ["log"]):
+            self.query_forgery(forged, *query)
+
+    def test_many_parents_and_records(self):
+        commit = self.commits[3].replace(b"\nauthor", b"\nparent 0" * 10000 + b"\nauthor")
+        self.query_forgery({3: commit + b"Squashed: 1..9\n" + b"Record: 9\n" * 10000}, "log")
 
 
 if __name__ == "__main__":

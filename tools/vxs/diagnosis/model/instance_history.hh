@@ -101,7 +101,7 @@ struct InstanceHistory {
   DomId domid = 0;
   /// 0 if unknown, in which case permission entries for any incarnation of the domid match.
   Incarnation incarnation = 0;
-  std::vector<Record> records;  ///< Oldest first. Never empty.
+  std::vector<Record> records;  ///< Oldest first; sequence numbers never decrease. Never empty.
   /// The names of the domains that serve this instance, such as "netvm (dom1)".
   std::map<DomId, std::string> domain_labels;
   /// For this instance and those domains, unless the history lacks their domain paths.
