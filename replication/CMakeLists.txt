@@ -56,7 +56,7 @@ vxs_library(vxs_replication
     health/pool_snapshot.cc
   LINK vxs_client_query vxs_history)
 
-vxs_executable(vxenstored-copy
+vxs_library(vxs_copy_worker
   SOURCES
     copies/worker/channel.cc
     copies/worker/copy.cc
@@ -64,16 +64,16 @@ vxs_executable(vxenstored-copy
     copies/worker/fetch.cc
     copies/worker/ha.cc
     copies/worker/limits.cc
-    copies/worker/main.cc
     copies/worker/manifest.cc
     copies/worker/reconcile.cc
     copies/worker/server.cc
     copies/worker/slices.cc
     copies/worker/source.cc
   LINK vxs_history_writer vxs_runtime)
+vxs_executable(vxenstored-copy SOURCES copies/worker/main.cc LINK vxs_copy_worker)
 
 # The programs of a pool spend their time in gRPC, vxs_history and vxs_journal.
-vxs_optimise_less(vxenstored-copy vxs_replication)
+vxs_optimise_less(vxenstored-copy vxs_copy_worker vxs_replication)
 
 # The etcd client and the program need gRPC.
 if(NOT gRPC_FOUND)

@@ -31,3 +31,9 @@ vxs_fuzz_target(state_stream vxs_migration)
 
 add_subdirectory(core)
 vxs_fuzz_target(core vxs_fuzz_core)
+
+# Reports and the histories of other hosts.
+vxs_fuzz_target(commit_message vxs_history)
+vxs_fuzz_target(history vxs_commands)
+vxs_fuzz_target(manifest vxs_copy_worker)
+vxs_fuzz_target(report vxs_report_archive)

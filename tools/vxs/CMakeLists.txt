@@ -123,7 +123,7 @@ vxs_library(vxs_cli
     cli/suggestion.cc
   LINK vxs_tool)
 
-vxs_executable(vxs
+vxs_library(vxs_commands
   SOURCES
     commands/blame.cc
     commands/diff.cc
@@ -159,16 +159,18 @@ vxs_executable(vxs
     commands/watches.cc
     commands/web.cc
     commands/why.cc
-    main.cc
   LINK vxs_cli vxs_diagnosis vxs_history_writer vxs_ingest vxs_migration vxs_report)
+
+vxs_executable(vxs SOURCES main.cc LINK vxs_commands)
 set_target_properties(vxs PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tools)
 
 # Queries spend their time in vxs_history and its libraries.
-vxs_optimise_less(vxs vxs_cli vxs_diagnosis vxs_ingest vxs_report vxs_report_archive vxs_tool)
+vxs_optimise_less(
+  vxs vxs_cli vxs_commands vxs_diagnosis vxs_ingest vxs_report vxs_report_archive vxs_tool)
 
 # commands/git.cc includes this script as a string, so that vxs also works without being installed.
 set(script ${PROJECT_SOURCE_DIR}/systemd/git-as-owner)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${script})
 file(READ ${script} text)
 file(CONFIGURE OUTPUT git-as-owner.inc CONTENT "R\"script(@text@)script\"\n" @ONLY)
-target_include_directories(vxs PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
+target_include_directories(vxs_commands PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
