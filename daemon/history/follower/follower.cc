@@ -174,7 +174,7 @@ Result<void> Follower::acquire_directory() {
       {.total = disk_size});
   options_.guest_burst_bytes = config::guest_quota_bytes(
       follow.guest_burst_bytes(),
-      disk_size == 0 ? options_.max_size : std::min(options_.max_size, disk_size));
+      space.total == 0 ? options_.max_size : std::min(options_.max_size, space.total));
   options_.guest_bytes_per_day = options_.guest_burst_bytes;
   shares_file_system_with_journal_ =
       on_same_file_system(options_.repository, follow.journal_directory());

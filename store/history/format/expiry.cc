@@ -1,7 +1,6 @@
 #include "store/history/format/expiry.hh"
 
 #include <fmt/format.h>
-#include <sys/stat.h>
 #include <algorithm>
 
 #include "store/base/numbers.hh"
@@ -15,18 +14,13 @@ namespace {
 constexpr std::uint64_t kMaxEpochCapacity = 256U << 20U;
 constexpr std::uint64_t kMinEpochCapacity = 16U << 10U;
 
-/// Contains "INODE BYTES". The repository's inode number makes a copy on another disk ignore it.
+/// Contains "0 BYTES". The first number, which was an inode number in 0.4.0, is ignored.
 constexpr std::string_view kDiskSizeFile = "disk-size";
-
-std::string inode_of(const std::string& path) {
-  struct stat status {};
-  return ::stat(path.c_str(), &status) == 0 ? std::to_string(status.st_ino) : "0";
-}
 
 std::uint64_t read_disk_size(RepositoryFiles& files) {
   const std::string text = files.read_verified_state(kDiskSizeFile).value_or("");
   std::string_view rest = text;
-  if (consume_until(rest, ' ') != inode_of(files.path())) return 0;
+  consume_until(rest, ' ');
   return consume_integer<std::uint64_t>(rest).value_or(0);
 }
 
@@ -95,7 +89,7 @@ Result<void> save_file_system_size(Env& env, const std::string& repository) {
   RepositoryFiles files(env, repository, true);
   const std::uint64_t size = env.space(repository).total;
   if (size <= read_disk_size(files)) return {};
-  return files.write_state(kDiskSizeFile, fmt::format("{} {}\n", inode_of(repository), size));
+  return files.write_state(kDiskSizeFile, fmt::format("0 {}\n", size));
 }
 
 }  // namespace vxs::store

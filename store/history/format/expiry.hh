@@ -59,8 +59,9 @@ class ExpiryRules {
   std::int64_t max_age_us_;
 };
 
-/// Returns the size to which a percentage in max-size refers: the largest that the repository's
-/// file system has had, or 0 if it is unknown. ZFS reports a smaller size as other datasets grow.
+/// Returns the size to which a percentage in max-size refers: that of the largest file system that
+/// has held the repository, or 0 if it is unknown. Neither a move nor ZFS, which reports a smaller
+/// size as other datasets grow, must delete history.
 [[nodiscard]] std::uint64_t file_system_size(Env& env, const std::string& repository);
 /// Saves that size for later calls, if it has grown. Error: kIo.
 [[nodiscard]] Result<void> save_file_system_size(Env& env, const std::string& repository);

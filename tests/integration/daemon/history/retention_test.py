@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import unittest
 
 from simulated_host import DAY, DISK_SIZE, DISK_TOTAL, MIB, SimulatedHost
@@ -39,7 +40,7 @@ class RetentionTest(unittest.TestCase):
         return " ".join(self.host.vxs("status", "--all", check=False).stdout.split())
 
     def suspend(self):
-        self.host.set_free_space(100 * MIB)
+        self.host.set_free_space(self.host._clock[DISK_TOTAL] // 40)
         self.host.write("/waiting", "1")
         self.host.wait_for(lambda status: status["history_state"] == "suspended", "the history is suspended")
 
@@ -58,8 +59,15 @@ class RetentionTest(unittest.TestCase):
         self.assertIn("/waiting", self.host.git("log", "--format=%s"))
         self.assertIn("holds changes older than max-age", self.status())
 
-    def test_only_a_lower_limit_deletes_from_a_full_and_shrinking_disk(self):
+    def test_only_a_lower_limit_deletes_from_a_smaller_full_or_shrinking_disk(self):
         self.write_weeks(3, mib=22)
+        self.host.shut_down()
+        shutil.copytree(self.host.state.rename(self.host.dir / "old-volume"), self.host.state)
+        self.host._clock[DISK_TOTAL] = 600 * MIB
+        self.host.set_free_space(500 * MIB)
+        self.host.boot()
+        self.host.sync()
+        self.expect_weeks(3)
         self.suspend()
         self.host._clock[DISK_TOTAL] = 200 * MIB  # as ZFS reports it
         self.host.set_free_space(5 * MIB)
