@@ -180,6 +180,7 @@ vxs_library(vxs_history_writer
     history/shadow/snapshot_builder.cc
     history/shadow/vm_names.cc
     history/retention/epoch_set.cc
+    history/retention/outdated_list.cc
     history/retention/pack_compactor.cc
     history/retention/retention.cc
     history/writer/change_formatter.cc

@@ -1,6 +1,7 @@
 #include "store/history/format/newest_seq.hh"
 
 #include <algorithm>
+#include <cerrno>
 
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
@@ -17,34 +18,24 @@
 namespace vxs::store {
 namespace {
 
-/// Returns the highest sequence number of the readable commits in the current epoch. This is slow,
-/// because it reads every object of the epoch.
-Result<Seq> newest_readable_seq(RepositoryFiles& files, ObjectStore& objects) {
+Result<Seq> newest_readable_seq(RepositoryFiles& files, const Epoch& epoch) {
+  auto objects = VXS_TRY(ObjectStore::open(files.path()));
   Seq seq = 0;
-  std::string text;
-  const auto visit = [&](const ObjectId& id) {
-    if (objects.read(id, ObjectType::kCommit, text)) seq = std::max(seq, newest_seq_trailer(text));
+  const auto visit = [&seq](const ObjectId&, const ParsedCommit& commit) {
+    seq = std::max(seq, newest_seq_trailer(commit.message));
   };
-  const auto epochs = VXS_TRY(read_epochs(files));
-  const auto names = VXS_TRY(files.pack_names());
-  for (const std::string& name : names) {
-    if (!name.ends_with(".idx")) continue;
-    if (!epochs.empty() && !epochs.back().owns(parse_epoch_file(name).epoch)) continue;
-    const auto index = files.env().read_file(files.path() + "/objects/pack/" + name);
-    const auto entries = index ? parse_pack_index(*index) : std::nullopt;
-    if (!entries) continue;
-    for (const PackEntry& entry : *entries) visit(entry.id);
-  }
+  VXS_TRY(visit_readable_commits(files, objects, epoch, visit));
   return seq;
 }
 
-Result<Seq> newest_seq_of_main(RepositoryFiles& files, bool has_epoch_start) {
+Result<Seq> newest_seq_of_main(RepositoryFiles& files, const Epoch& current) {
   const auto main = files.read_ref(RepositoryFiles::kMain);
   if (!main && main.error().kind != Error::Kind::kDamaged) return tl::unexpected(main.error());
   // Try the last-seq file first. Clients are waiting for the daemon to start, and opening the
   // object database gets slower as the repository grows.
   const auto recorded = VXS_TRY(read_recorded_heads(files));
-  if (main && main->is_null() && !had_main_branch(recorded) && !has_epoch_start) return Seq{0};
+  if (main && main->is_null() && !had_main_branch(recorded) && current.start.seq == 0)
+    return Seq{0};
   for (const RecordedHead& head : recorded) {
     if (main && head.heads[kMainBranch] == *main) return head.seq;
   }
@@ -64,7 +55,7 @@ Result<Seq> newest_seq_of_main(RepositoryFiles& files, bool has_epoch_start) {
     }
     if (read.error().kind != Error::Kind::kDamaged) return tl::unexpected(read.error());
   }
-  return recorded.empty() ? newest_readable_seq(files, objects) : recorded.front().seq;
+  return recorded.empty() ? newest_readable_seq(files, current) : recorded.front().seq;
 }
 
 }  // namespace
@@ -87,13 +78,54 @@ Result<std::vector<RecordedHead>> read_recorded_heads(RepositoryFiles& files) {
   return heads;
 }
 
+Result<std::set<EpochNumber>> unlisted_epochs(RepositoryFiles& files,
+                                              std::span<const Epoch> epochs) {
+  std::set<EpochNumber> numbers;
+  if (epochs.empty()) return numbers;
+  for (const char* name : {"copy", "copy-progress", "next-epochs"}) {
+    if (files.env().exists(files.path() + "/vxenstored/" + name)) return numbers;
+  }
+  const auto names = VXS_TRY(files.pack_names());
+  for (const std::string& name : names) {
+    const EpochNumber number = parse_epoch_file(name).epoch;
+    if (number > epochs.back().number) numbers.insert(number);
+  }
+  return numbers;
+}
+
+Result<void> visit_readable_commits(RepositoryFiles& files, ObjectStore& objects,
+                                    const Epoch& epoch, const PackedCommitVisitor& visit) {
+  std::string text;
+  const auto names = VXS_TRY(files.pack_names());
+  for (const std::string& name : names) {
+    if (!name.ends_with(".idx") || !epoch.owns(parse_epoch_file(name).epoch)) continue;
+    const auto index = files.env().read_file(files.path() + "/objects/pack/" + name);
+    if (!index && index.error().code != EIO) return tl::unexpected(index.error());
+    const auto entries = index ? parse_pack_index(*index) : std::nullopt;
+    if (!entries) continue;
+    for (const PackEntry& entry : *entries) {
+      if (const auto commit = objects.read_commit(entry.id, text)) {
+        visit(entry.id, *commit);
+      } else if (commit.error().kind != Error::Kind::kDamaged) {
+        return tl::unexpected(commit.error());
+      }
+    }
+  }
+  return {};
+}
+
 Result<Seq> newest_history_seq(Env& env, const std::string& repository) {
   if (!env.exists(repository + "/HEAD")) return Seq{0};
   RepositoryFiles files(env, repository, false);
   const auto epochs = VXS_TRY(read_epochs(files));
-  const Seq start = epochs.empty() ? 0 : epochs.back().start.seq;
-  const Seq seq = VXS_TRY(newest_seq_of_main(files, start != 0));
-  return std::max(seq, start);
+  const Epoch all_packs{.number = ~EpochNumber{0}, .is_adopted = true};
+  const Epoch& current = epochs.empty() ? all_packs : epochs.back();
+  Seq seq = VXS_TRY(newest_seq_of_main(files, current));
+  if (const auto unlisted = unlisted_epochs(files, epochs); unlisted && !unlisted->empty()) {
+    const Seq newest = VXS_TRY(newest_readable_seq(files, {.number = *unlisted->rbegin()}));
+    seq = std::max(seq, newest);
+  }
+  return std::max(seq, current.start.seq);
 }
 
 Result<std::string> newest_history_boot_id(Env& env, const std::string& repository) {

@@ -12,6 +12,7 @@
 #include "store/history/format/newest_seq.hh"
 #include "store/history/format/state_files.hh"
 #include "store/history/git/pack_file.hh"
+#include "store/history/retention/outdated_list.hh"
 #include "store/history/writer/redaction_rules.hh"
 
 namespace vxs::store {
@@ -136,7 +137,10 @@ Result<void> Repair::check_files() {
     report("restored the file HEAD");
   }
   for (const std::string_view name : kStateFiles) VXS_TRY(check_state_file(name));
-  return check_packed_refs();
+  VXS_TRY(check_packed_refs());
+  if (VXS_TRY(complete_epoch_list(files_, objects_)))
+    report("the state files were older than the packs; kept the newer epochs");
+  return {};
 }
 
 Result<std::set<EpochNumber>> Repair::find_damage(std::uint64_t max_bytes) {

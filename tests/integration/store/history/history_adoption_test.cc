@@ -1,4 +1,5 @@
-// Tests a writer on repositories that Git has created or changed.
+// Tests a writer on repositories that Git or a backup has created or changed.
+#include "store/history/format/newest_seq.hh"
 #include "tests/integration/store/history/epoch_fixture.hh"
 
 namespace vxs::history_test {
@@ -17,7 +18,71 @@ class HistoryAdoptionTest : public EpochFixture {
     EXPECT_THAT(files_of(0, ""), testing::IsEmpty());
     EXPECT_EQ(damage_report(), "");
   }
+
+  void back_up() { ASSERT_EQ(shell("cp -a " + repository + ' ' + backup).status, 0); }
+
+  [[nodiscard]] std::string boundaries() const {
+    auto list = epochs();
+    for (store::Epoch& epoch : list) epoch = {epoch.number, epoch.start, epoch.end};
+    return store::format_epochs(list);
+  }
+
+  /// Copies `paths` from the backup over the repository, which must keep all its commits.
+  void restore(const std::string& paths) {
+    const std::string commits = log("--all --format=%H");
+    writer.reset();
+    ASSERT_EQ(shell("cd " + backup + " && cp -af --parents " + paths + ' ' + repository).status, 0);
+    EXPECT_EQ(store::newest_history_seq(*env, repository), scenario.last_seq());
+    reopen();
+    EXPECT_EQ(log("--all --format=%H"), commits);
+    EXPECT_THAT(damage_report(), testing::EndsWith("kept the newer epochs\n"));
+    std::filesystem::remove_all(repository + "/vxenstored/damaged");
+    expect_valid();
+  }
+
+  const std::string backup = scratch.path() + "/backup";
 };
+
+TEST_F(HistoryAdoptionTest, OldStateFilesKeepNewerEpochs) {
+  run_round();
+  back_up();
+  for (const char* paths : {".", "vxenstored/epochs", "vxenstored", "vxenstored refs"}) {
+    SCOPED_TRACE(paths);
+    run_epochs(1);
+    write("/after", paths);
+    require(catch_up());
+    const std::string before = boundaries();
+    restore(paths);
+    EXPECT_EQ(boundaries(), before);
+  }
+  expect_orderly_expiry();
+}
+
+TEST_F(HistoryAdoptionTest, OldStateFilesKeepEpochsAroundDeletedOnes) {
+  run_epochs(1);
+  back_up();
+  run_epochs(4);
+  require(writer->drop_epochs({1, 2, 4}));
+  write("/after", "1");
+  require(catch_up());
+  const std::string before = boundaries();
+  restore("vxenstored refs");
+  EXPECT_EQ(boundaries(), before);
+  expect_orderly_expiry();
+}
+
+TEST_F(HistoryAdoptionTest, OldStateFilesKeepThePacksOfAnAdoptedEpoch) {
+  run_round();
+  back_up();
+  for (const char* name : {"epochs", "epochs-copy"})
+    std::filesystem::remove(repository + "/vxenstored/" + name);
+  reopen();
+  write("/after", "1");
+  require(catch_up());
+  restore("vxenstored refs");
+  EXPECT_TRUE(epochs().front().is_adopted);
+  expect_orderly_expiry();
+}
 
 TEST_F(HistoryAdoptionTest, ContinuesFullAndShallowClones) {
   run_epochs(2);
