@@ -382,11 +382,12 @@ void Daemon::shut_down() {
   const store::LossCause gap_cause = history_->gap_cause();
   // The next boot must not expect to find a history that was in memory.
   const bool is_on_disk = resources_.config.history_storage == config::HistoryStorage::kDisk;
-  if ((is_history_complete && is_on_disk) ||
-      (gap_cause != store::LossCause::kUnknown && !resources_.files.is_state_directory_hung())) {
-    const ShutdownMarker marker{.last_seq = is_history_complete ? journal().last_seq() : 0,
-                                .boot_id = boot_id(),
-                                .gap_cause = gap_cause};
+  if ((is_history_complete || gap_cause != store::LossCause::kUnknown) &&
+      !resources_.files.is_state_directory_hung()) {
+    const ShutdownMarker marker{
+        .last_seq = is_history_complete && is_on_disk ? journal().last_seq() : 0,
+        .boot_id = boot_id(),
+        .gap_cause = gap_cause};
     const auto written = marker.write(journal_files().env(), resources_.files.shutdown_directory());
     if (!written)
       spdlog::warn("cannot record the clean shutdown in {}: {}", resources_.config.state_dir,

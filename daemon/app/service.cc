@@ -46,6 +46,7 @@ Result<void> Service::recover(supervisor::InheritedState& inherited, UpdateStart
                      .instance = files.instance(),
                      .shutdown_directory = files.shutdown_directory(),
                      .is_journal_incomplete = has_lost_overflow && !has_final_checkpoint,
+                     .has_xen = rings_ != nullptr,
                      .history_program = resources_.history_program,
                      .perms = perms_,
                      .stats = stats_,

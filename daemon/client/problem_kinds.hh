@@ -29,6 +29,7 @@ struct ProblemKind {
 inline constexpr std::array kProblemKinds{
     ProblemKind{"daemon-down", Severity::kCritical},
     ProblemKind{"daemon-crashed", Severity::kCritical},
+    ProblemKind{"store-lost", Severity::kCritical},
     ProblemKind{"clients-disconnected", Severity::kCritical},
     ProblemKind{"host-ring-unserved", Severity::kCritical},
     ProblemKind{"guests-disabled", Severity::kCritical},

@@ -75,6 +75,14 @@ Result<void> record_disconnect(const std::string& socket, std::string_view cause
   return add_to_record(disconnect_record_path(socket), cause);
 }
 
+std::string loss_record_path(const std::string& socket) {
+  return config::report_file(socket, ".losses");
+}
+
+Result<void> record_loss(const std::string& socket, std::string_view cause) {
+  return add_to_record(loss_record_path(socket), cause);
+}
+
 bool set_running_marker(const std::string& socket) {
   const std::string path = running_marker_path(socket);
   (void)make_directory(std::filesystem::path(path).parent_path(), 0755);

@@ -43,6 +43,13 @@ inline constexpr std::string_view kSupervisorCrashCause = "its supervisor exited
 [[nodiscard]] Result<void> record_disconnect(const std::string& socket, std::string_view cause);
 inline constexpr std::string_view kStopCause = "vxenstored was stopped";
 
+/// A third file records each start that lost the store of a running Xen host. It remains until the
+/// administrator removes it or imports a store.
+[[nodiscard]] std::string loss_record_path(const std::string& socket);
+[[nodiscard]] Result<void> record_loss(const std::string& socket, std::string_view cause);
+inline constexpr std::string_view kRestoredStoreCause = "restored";
+inline constexpr std::string_view kEmptyStoreCause = "empty";
+
 /// The running marker is an empty file next to the record. It exists from the start of a supervisor
 /// until a planned exit, so the next supervisor can detect a crash that left no process to record
 /// it. Returns true if the marker already existed.

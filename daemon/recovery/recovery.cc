@@ -7,6 +7,7 @@
 
 #include "daemon/config/salvage.hh"
 #include "daemon/logging/spdlog.hh"
+#include "daemon/process/crash_record.hh"
 #include "daemon/process/host_info.hh"
 #include "daemon/server/initial_tree.hh"
 #include "daemon/update/inherited_files.hh"
@@ -59,6 +60,7 @@ Result<RecoveredState> Recovery::run() {
         options_.directory);
   }
   VXS_TRY(open_journal());
+  found_current_journal_ = !state_.report.is_fresh && !state_.report.from_other_boot;
   const bool is_hot_swap =
       state_.report.is_imported && state_.report.last_seq == state_.report.checkpoint_seq;
   // A restarted daemon must not wait for the state directory.
@@ -98,13 +100,14 @@ Result<RecoveredState> Recovery::run() {
     state_.history.imported_seq = report.checkpoint_seq;
   }
   set_gap_cause();
+  if (deps_.has_xen) report_loss();
   for (const auto& note : report.notes) spdlog::warn("recovery: {}", note);
   // This is only a warning, because oxenstored also leaves a dump behind after a clean shutdown.
   for (const std::string& dump_file : {swap::stream_path(), swap::dump_path()}) {
     if (!report.is_fresh || !deps_.env.exists(dump_file)) continue;
     spdlog::warn(
         "starting with an empty store, but {} contains the previous daemon's state. To load it, "
-        "run 'vxs stop', move the journal directory and history.git aside, and run 'vxs import'",
+        "run 'vxs stop' and 'vxs import --replace'",
         dump_file);
   }
   if (report.is_fresh && !state_.is_from_history) {
@@ -184,7 +187,8 @@ std::string_view Recovery::describe_restart_without_journal() const {
            "data you need first";
   }
   if (!options_.restore_on_reboot) {
-    return "the store will start empty, or from the history with --on-reboot restore";
+    return "the store will start empty, or from the history with --on-reboot restore or "
+           "if a clean stop finds the history complete";
   }
   return "the state will be restored from the history";
 }
@@ -300,14 +304,11 @@ Result<void> Recovery::recover_from_history() {
   const history::Snapshot older{.tree = state_.head->tree(), .seq = state_.journal->last_seq()};
   state_.journal.reset();
   state_.head.reset();
-  // Without a journal, only preserved connections or the overflow marker show that the host has not
-  // rebooted.
   const store::RecoveryReport& report = state_.report;
-  const bool rebooted =
-      report.from_other_boot || (report.is_fresh && !history_is_from_current_boot());
+  const bool is_outdated = report.from_other_boot || (report.is_fresh && !history_is_current());
   // Reopening the empty journal that this start has just created would count as a restart.
   if (report.is_fresh && report.start_count == 0) remove_journal_files(false);
-  if (rebooted && !options_.restore_on_reboot) {
+  if (is_outdated && !options_.restore_on_reboot) {
     start_empty_after_history();
   } else {
     restore_tree_from_history(older);
@@ -362,15 +363,44 @@ void Recovery::continue_above_history(const history::Snapshot& older, std::strin
                 describe_loss(), deps_.config.history_dir(), error, fallback);
 }
 
-bool Recovery::history_is_from_current_boot() const {
+bool Recovery::follows_stop() const {
+  return shutdown_marker_ && shutdown_marker_->boot_id == options_.boot_id;
+}
+
+bool Recovery::history_is_current() const {
+  const Seq history_seq = last_history_seq().value_or(0);
+  if (history_seq == 0) return false;
+  if (follows_stop()) {
+    if (shutdown_marker_->last_seq != 0) return shutdown_marker_->last_seq == history_seq;
+    return shutdown_marker_->gap_cause != store::LossCause::kDisabled &&
+           deps_.history_program.newest_boot_id() == options_.boot_id;
+  }
   // The supervisor holds the sessions in memory, so they do not survive a reboot. Even if they
   // exist, the history may not have recorded the last reset yet. It then has another boot ID, or
   // ends far below the sequence number of the sessions.
   const Seq published = deps_.sessions.published_seq();
-  const auto& history_seq = last_history_seq();
-  return (published != 0 || deps_.is_journal_incomplete) && history_seq && *history_seq != 0 &&
-         !store::seq_distance(*history_seq, published).has_jump &&
+  return (published != 0 || deps_.is_journal_incomplete) &&
+         !store::seq_distance(history_seq, published).has_jump &&
          deps_.history_program.newest_boot_id().value_or(options_.boot_id) == options_.boot_id;
+}
+
+bool Recovery::had_store_in_this_boot() const {
+  // A handover leaves an empty checkpoint. A first start that crashed leaves none.
+  if (found_current_journal_) return state_.report.checkpoint_seq != 0;
+  if (deps_.sessions.published_seq() != 0 || deps_.env.exists(swap::stream_path())) return true;
+  if (shutdown_marker_) return follows_stop();
+  return last_history_seq_ && last_history_seq_->value_or(0) != 0 &&
+         deps_.history_program.newest_boot_id() == options_.boot_id;
+}
+
+void Recovery::report_loss() const {
+  const bool is_empty = state_.head->tree().node_count() == 1;
+  if (!(is_empty || state_.is_from_history) || !had_store_in_this_boot()) return;
+  spdlog::error("the store was lost while the host was running; see 'vxs status'");
+  const auto recorded =
+      process::record_loss(deps_.config.socket_path,
+                           is_empty ? process::kEmptyStoreCause : process::kRestoredStoreCause);
+  if (!recorded) spdlog::warn("{}", recorded.error().text());
 }
 
 bool Recovery::is_clean_reboot() const {

@@ -57,6 +57,7 @@ class Recovery {
     const process::Instance& instance;
     std::string shutdown_directory;  ///< holds the ShutdownMarker
     bool is_journal_incomplete;      ///< the files in its overflow area were lost
+    bool has_xen;
     const history::HistoryProgram& history_program;
     store::PermTable& perms;
     store::TreeStats& stats;
@@ -92,7 +93,15 @@ class Recovery {
   /// For --on-reboot reset: starts with an empty store, whose sequence numbers continue above the
   /// last sequence number in the history.
   void start_empty_after_history();
-  [[nodiscard]] bool history_is_from_current_boot() const;
+  /// Returns true if the history holds the store of this boot, and no other daemon has served it
+  /// since.
+  [[nodiscard]] bool history_is_current() const;
+  /// Returns true if the previous run ended with a clean stop in this boot. A handover is not one.
+  [[nodiscard]] bool follows_stop() const;
+  /// Returns true if a store has already been served since the host booted.
+  [[nodiscard]] bool had_store_in_this_boot() const;
+  /// Leaves a record for `vxs status` if running guests may have lost their state.
+  void report_loss() const;
   /// Returns true if the host has rebooted, and the history has every record of the previous boot.
   [[nodiscard]] bool is_clean_reboot() const;
   /// Determines why the history may lack records of earlier runs.
@@ -114,6 +123,7 @@ class Recovery {
   RecoveredState state_;
   std::optional<ShutdownMarker> shutdown_marker_;  ///< left by the previous run
   mutable std::optional<Result<Seq>> last_history_seq_;
+  bool found_current_journal_ = false;  ///< this start found a journal of this boot
   bool may_discard_journal_ = deps_.is_journal_incomplete;
   bool is_renumbered_ = false;  ///< the state was renumbered to follow the history's last record
   /// The output of every record has been published, so the connections survive a renumbering.

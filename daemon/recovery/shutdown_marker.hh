@@ -1,6 +1,7 @@
 // A file in the state directory that proves that the history contains every record of the previous
 // run. A reboot removes the default journal, so without this proof the next start has to assume
-// that records were lost, and skips their sequence numbers (store/state/seq_jump.hh).
+// that records were lost, and skips their sequence numbers (store/state/seq_jump.hh). Within one
+// boot, it also shows that the store was not handed over to another daemon.
 #pragma once
 
 #include <optional>
@@ -16,7 +17,7 @@ namespace vxs::daemon {
 struct ShutdownMarker {
   Seq last_seq = 0;  ///< The last record of the run, which is also the last one in the history.
   std::string boot_id;
-  /// If the history is incomplete, the reason. `last_seq` is then 0, which proves nothing.
+  /// If the history is incomplete, the reason. `last_seq` is then 0, as for a history in memory.
   store::LossCause gap_cause = store::LossCause::kUnknown;
 
   /// Durably writes the marker. No record may be appended afterwards.

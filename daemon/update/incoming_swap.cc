@@ -53,8 +53,7 @@ int abort_hot_swap(const swap::OxenstoredInvocation* oxenstored, std::string rea
   }
   spdlog::critical(
       "live update: {}. The previous daemon has exited and the new one cannot take over. Its state "
-      "is in {}; "
-      "move the journal directory and history.git aside, then load it with 'vxs import'",
+      "is in {}; load it with 'vxs import --replace'",
       reason, oxenstored != nullptr ? swap::dump_path() : swap::stream_path());
   return 1;
 }

@@ -223,6 +223,8 @@ class LostJournal : public testing::Test {
     }
     EXPECT_EQ(daemon.terminate(), 0);
     std::filesystem::remove_all(daemon.journal_dir());
+    // Otherwise the daemon would restore the state, whatever --on-reboot says.
+    std::filesystem::remove(daemon.state_dir() + "/shutdown/clean-shutdown");
     const std::string tmp = daemon.history_dir() + "/vxenstored/tmp";
     if (!history_writable) {
       std::filesystem::remove(tmp);

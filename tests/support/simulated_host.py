@@ -106,6 +106,11 @@ class SimulatedHost(contextlib.AbstractContextManager):
         uptime = time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1000 + self._clock[ELAPSED]
         self._clock[UPTIME_OFFSET] = 20 * SECOND - uptime
         (self.run_dir / "machine").mkdir(parents=True)
+        self.start_daemon(*options)
+
+    def start_daemon(self, *options):
+        if self.client:
+            self.client.close()
         with open(self.dir / "log", "a") as log:
             self.supervisor = Daemon(
                 self.run_dir, "--backoff-max", "20ms", *self.options, *options, build=self.build, xen="on",

@@ -26,6 +26,15 @@ groups:
             The supervisor restarts the daemon and clients stay connected. `vxs status` shows the
             count, time and signal. See `journalctl -t xenstored`.
 
+      - alert: XenstoreStoreLost
+        expr: vxenstored_problem{problem="store-lost"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: vxenstored on {{ $labels.instance }} started without its previous store
+          description: >-
+            Running guests have lost their watches or all their nodes. `vxs status` shows how to
+            recover.
+
       - alert: XenstoreClientsDisconnected
         expr: vxenstored_problem{problem="clients-disconnected"} == 1
         labels: {severity: critical}

@@ -1,5 +1,4 @@
-// `vxs import`: creates the initial checkpoint of an empty journal directory from a Xenstore
-// migration stream.
+// `vxs import`: creates a checkpoint in the journal directory from a Xenstore migration stream.
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -13,6 +12,7 @@
 #include <string>
 
 #include "daemon/config/quota.hh"
+#include "daemon/process/crash_record.hh"
 #include "daemon/process/file_lock.hh"
 #include "daemon/process/instance.hh"
 #include "daemon/process/journal_directory.hh"
@@ -21,7 +21,9 @@
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/base/subprocess.hh"
+#include "store/history/format/newest_seq.hh"
 #include "store/journal/checkpoint/checkpoint.hh"
+#include "store/journal/recovery/load_state.hh"
 #include "store/migration/finalise_import.hh"
 #include "store/migration/import_state.hh"
 #include "tools/vxs/commands/commands.hh"
@@ -39,6 +41,7 @@ namespace migration = store::migration;
 struct ImportOptions {
   std::string file;
   std::string journal_dir;  ///< default: the daemon's journal
+  bool replace = false;
 };
 
 /// Whether the directory contains anything other than the lock file. A failed hot swap leaves only
@@ -58,10 +61,24 @@ Result<void> check_directories_empty(const std::string& journal, const std::stri
     if (const auto denied = read_permission_error(directory)) return tl::unexpected(*denied);
     if (!has_contents(directory)) continue;
     return rejected(fmt::format("cannot import: {} is not empty", directory),
-                    "run 'vxs stop' and move the directory away, or use --journal-dir and "
+                    "run 'vxs stop' and use --replace, or use --journal-dir and "
                     "--state-dir to import elsewhere");
   }
   return {};
+}
+
+/// Returns the counters for a checkpoint that supersedes any existing journal and history.
+Result<store::CheckpointMeta> next_counters(const std::string& journal, const Location& location) {
+  const auto env = make_posix_env();
+  StateTree old(location.control_domid);
+  store::RecoveryReport found;
+  VXS_TRY(store::load_state(*env, journal, current_boot_id(), old.perms(), old.tree(), found));
+  const Seq history_seq = VXS_TRY(store::newest_history_seq(*env, location.history_dir));
+  store::CheckpointMeta meta;
+  meta.seq = std::max(found.last_seq, history_seq) + 1;
+  meta.start_count = found.start_count;
+  meta.last_connection = found.last_connection;
+  return meta;
 }
 
 /// Acquires the journal directory's lock if the lock file exists. A daemon may be running even
@@ -110,17 +127,15 @@ Result<migration::ImportResult> read_stream(const std::string& path, StateTree& 
 }
 
 Result<void> write_state(const std::string& directory, StateTree& state,
-                         const migration::ImportOptions& options,
-                         const migration::ImportResult& imported, ConnectionId last_connection) {
+                         const migration::ImportResult& imported, store::CheckpointMeta meta) {
   const auto env = make_posix_env();
   if (const auto created = process::prepare_journal_directory(directory); !created) {
     return with_kind(Error::Kind::kIo, created.error());
   }
-  store::CheckpointMeta meta;
-  meta.seq = options.seq;
   meta.time_us = std::int64_t{std::time(nullptr)} * 1'000'000;
   meta.boot_id = current_boot_id();
-  meta.last_connection = last_connection;
+  for (const auto& connection : imported.connections)
+    meta.last_connection = std::max(meta.last_connection, connection.id);
   meta.clean_shutdown = true;
   meta.is_imported = true;
   const auto written =
@@ -157,12 +172,17 @@ int run(Context& context, const ImportOptions& options) {
   if (!location) return report(context, location.error());
   const std::string& directory =
       options.journal_dir.empty() ? location->journal_dir : options.journal_dir;
-  if (const auto checked = check_directories_empty(directory, location->history_dir); !checked) {
-    return report(context, checked.error());
+  if (!options.replace) {
+    const auto checked = check_directories_empty(directory, location->history_dir);
+    if (!checked) return report(context, checked.error());
   }
   const auto lock = lock_journal_directory(directory);
   if (!lock) return report(context, lock.error());
+  const auto meta = next_counters(directory, *location);
+  if (!meta) return report(context, meta.error());
   migration::ImportOptions import_options;
+  import_options.seq = meta->seq;
+  import_options.first_connection = meta->last_connection + 1;
   import_options.store_domid = location->store_domid;
   import_options.control_domid = location->control_domid;
   import_options.offered_features = protocol::kAllRingFeatures;
@@ -173,11 +193,10 @@ int run(Context& context, const ImportOptions& options) {
   StateTree state(location->control_domid);
   const auto imported = read_stream(options.file, state, import_options);
   if (!imported) return report(context, imported.error());
-  ConnectionId last_connection = 0;
-  for (const auto& connection : imported->connections)
-    last_connection = std::max(last_connection, connection.id);
-  const auto written = write_state(directory, state, import_options, *imported, last_connection);
+  const auto written = write_state(directory, state, *imported, *meta);
   if (!written) return report(context, written.error());
+  if (directory == location->journal_dir)
+    ::unlink(process::loss_record_path(location->socket).c_str());
   print(context, directory, *imported);
   return kExitOk;
 }
@@ -189,15 +208,17 @@ Command import_command() {
       "import",
       "Create a new store from a migration stream\n\n"
       "Reads a version 1 or 2 stream, or an oxenstored database, and writes a journal that "
-      "vxenstored loads at its next start. Fails if a journal or history already exists. Import on "
-      "the host that wrote the stream, without rebooting in between. To examine the output of "
-      "xenstore-ls or the log of another daemon, use 'vxs ingest' instead.");
+      "vxenstored loads at its next start. Without --replace, fails if a journal or history "
+      "already exists. Import on the host that wrote the stream, without rebooting in between. To "
+      "examine the output of xenstore-ls or the log of another daemon, use 'vxs ingest' instead.");
   ImportOptions& options = command.runs<ImportOptions>(run);
   command.add("FILE", &options.file, "File to read, or - for standard input").required();
   command
       .add("--journal-dir", &options.journal_dir,
            "Create the journal here (default: from the configuration)")
       .takes("DIR");
+  command.add("--replace", &options.replace,
+              "Replace a stopped daemon's store, and keep its history");
   command.declare(kModifiesHost);
   command.examples = {"vxs import state.dump", "zcat state.dump.gz | vxs import -"};
   return command;

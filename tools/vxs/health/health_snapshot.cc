@@ -9,6 +9,7 @@
 
 #include "daemon/client/query/queries.hh"
 #include "daemon/config/quota.hh"
+#include "daemon/config/runtime_directory.hh"
 #include "daemon/process/file_system_probe.hh"
 #include "daemon/process/host_info.hh"
 #include "store/base/clocks.hh"
@@ -112,6 +113,21 @@ void inspect_files(HealthSnapshot& health) {
     health.permission_errors.push_back(*std::move(denied));
 }
 
+/// A successful hot swap removes its stream. One that remains is outdated if a daemon has started
+/// since, unless that daemon had an empty store.
+std::string find_saved_state(const HealthSnapshot& health) {
+  namespace fs = std::filesystem;
+  const std::string& socket = health.location.socket;
+  const fs::path stream = fs::path(socket).replace_filename("state_dump");
+  std::error_code error;
+  const auto saved = fs::last_write_time(stream, error);
+  if (error) return {};
+  const auto started = fs::last_write_time(config::history_path_file(socket), error);
+  const bool is_current =
+      health.losses.cause == process::kEmptyStoreCause || (!health.daemon && saved >= started);
+  return is_current ? stream : "";
+}
+
 std::string ha_journal_directory(const std::string& socket) {
   return std::filesystem::path(socket).replace_filename("journal");
 }
@@ -213,6 +229,9 @@ Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
   if (health.is_ha_store()) return health;
   health.disconnects = process::read_crash_record(process::disconnect_record_path(location.socket))
                            .value_or(process::CrashRecord());
+  health.losses = process::read_crash_record(process::loss_record_path(location.socket))
+                      .value_or(process::CrashRecord());
+  health.saved_state = find_saved_state(health);
   health.restart_advice = find_restart_advice(location.socket);
   health.ha_store = take_ha_snapshot(location);
   health.pool = client::read_pool_status(location.socket, location.is_in_pool);

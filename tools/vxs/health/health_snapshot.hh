@@ -55,6 +55,8 @@ struct HealthSnapshot {
   std::vector<OverQuotaDomain> over_quota_domains;     ///< most recent first, at most 20
   process::CrashRecord crashes;
   process::CrashRecord disconnects;  ///< empty for an HA store, whose clients expect to reconnect
+  process::CrashRecord losses;
+  std::string saved_state;  ///< the state stream of a failed hot swap, if it awaits an import
   RestartAdvice restart_advice;
   std::vector<store::DamageFinding> history_damage;  ///< oldest first
   std::optional<store::MissingPeriod> history_gap;   ///< The newest unexpected one.

@@ -38,6 +38,7 @@ class ProblemFinder {
     } else if (!health_.daemon && !health_.is_witness()) {
       check_daemon_down(health_.daemon.error());
     }
+    check_store_loss();
     check_configuration();
     check_disconnects();  // More urgent than the crash, and the summary may only have room for one.
     check_crashes();
@@ -92,8 +93,43 @@ class ProblemFinder {
       add("daemon-down", error.text() + ".",
           "Xenstore requests block or fail until the daemon is back; guests keep running. See "
           "'journalctl -t xenstored'. " +
-              health_.restart_advice.start_daemon);
+              start_advice());
     }
+  }
+
+  [[nodiscard]] std::string start_advice() const {
+    if (health_.saved_state.empty()) return health_.restart_advice.start_daemon;
+    return fmt::format(
+        "A failed hot swap has saved the store. To load it, run {}'vxs import --replace {}'. {}",
+        health_.daemon ? "'vxs stop' and " : "", shell_word(health_.saved_state),
+        health_.restart_advice.start_daemon);
+  }
+
+  void check_store_loss() {
+    const process::CrashRecord& loss = health_.losses;
+    if (loss.total_crashes == 0) return;
+    const std::string time = format_time_to_second(loss.last_crash_us);
+    const std::string reboot = fmt::format(
+        "Shut the guests down from inside, and reboot the host. To dismiss this problem instead, "
+        "run 'rm {}'.",
+        process::loss_record_path(health_.location.socket));
+    if (loss.cause == process::kRestoredStoreCause) {
+      return add(
+          "store-lost",
+          fmt::format("The journal was lost, and the nodes were restored from the history at {}. "
+                      "All watches, open transactions, per-domain quotas and features, stub domain "
+                      "targets, redacted or omitted values and unrecorded changes were lost.",
+                      time),
+          "Without their watches, dom0's backends and running guests miss new devices and shutdown "
+          "requests. " +
+              reboot,
+          loss.last_crash_us);
+    }
+    add("store-lost",
+        fmt::format("The daemon started with an empty store at {}, without a reboot. All nodes and "
+                    "watches were lost, and the guests that were running cannot use Xenstore.",
+                    time),
+        health_.saved_state.empty() ? reboot : start_advice(), loss.last_crash_us);
   }
 
   void check_ha_member(const client::ReplicatorStatus& member) {
@@ -489,8 +525,8 @@ class ProblemFinder {
                     format_time_to_second(time_us),
                     gap->last == 0 ? "" : fmt::format(" (#{}..#{})", gap->first, gap->last),
                     loss_info(gap->cause).reason),
-        "Xenstore is unaffected, but 'vxs log', 'blame' and 'why' cannot show any changes in that "
-        "period. 'vxs status --history' lists it. This problem ends after an hour.",
+        "'vxs log', 'blame' and 'why' cannot show any changes in that period. "
+        "'vxs status --history' lists it. This problem ends after an hour.",
         time_us);
   }
 

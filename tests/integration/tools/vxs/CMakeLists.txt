@@ -49,6 +49,10 @@ vxs_add_test(promtool_checks
   RUNS vxenstored vxs
   LABELS sanitize_long)
 
+vxs_add_test(lost_store
+  PYTHON lost_store_test.py
+  RUNS simulated_host)
+
 vxs_add_test(missing_history
   PYTHON loss_causes_test.py
   RUNS simulated_host)

@@ -238,6 +238,12 @@ std::vector<Scenario> scenarios() {
                    health.disconnects = {1, 1, kTooOldUs, kTooOldUs, "stopped"};
                  }),
        {"clients-disconnected"}},
+      {"lost store",
+       host_with({},
+                 [](HealthSnapshot& health) {
+                   health.losses = {1, 1, kTooOldUs, kTooOldUs, "empty"};
+                 }),
+       {"store-lost"}},
       {"no supervisor", host_with({.supervisor = SupervisorState::kNone}), {"unsupervised"}},
       {"missing field",
        host_with({}, [](HealthSnapshot& health) { health.daemon->journal_state.reset(); }),
