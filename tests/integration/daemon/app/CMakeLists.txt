@@ -25,7 +25,7 @@ vxs_test(app_integration_test
 vxs_test(boot_test
   SOURCES boot_test.cc
   LINK vxs_client vxs_test_support
-  RUNS fakexen vxenstored vxs
+  RUNS fakexen other_boot vxenstored vxs
   LABELS sanitize_long)
 
 vxs_test(outage_test

@@ -24,6 +24,7 @@
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/fakexen_library.hh"
+#include "tests/support/helper_path.hh"
 #include "tests/support/prerequisites.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/run_vxs.hh"
@@ -60,6 +61,10 @@ class Boot : public testing::Test {
                     .output = path("log")};
     command.argv.insert(command.argv.end(), args.begin(), args.end());
     command.is_group = true;
+    if (fs::exists(path("boot-id"))) {
+      command.env["LD_PRELOAD"] = helper_path("libother_boot.so");
+      command.env["FAKE_BOOT_ID_FILE"] = path("boot-id");
+    }
     preload_fakexen(machine_->dir(), command);
     return command;
   }
@@ -76,12 +81,14 @@ class Boot : public testing::Test {
   // Leaves a history whose sequence numbers are higher than those of a new store.
   void run_previous_boot(const std::string& configuration = "") {
     configure(configuration);
+    std::ofstream(path("boot-id")) << "previous-boot\n";
     start();
     for (int i = 0; i < 200; ++i) write_or_throw(*client_, "/previous", std::to_string(i));
     ASSERT_TRUE(history_catches_up());
     process_->signal(SIGTERM);
     ASSERT_EQ(process_->wait(kDefaultTimeout), 0);
     fs::rename(path("run/.vxenstored"), path("old-runtime"));
+    fs::remove(path("boot-id"));
     machine_.emplace();
   }
   void crash() {
