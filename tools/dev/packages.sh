@@ -52,7 +52,8 @@ replication_packages=("${grpc_packages[@]}" libssl-dev etcd-server etcd-client o
 web_packages=(chromium fonts-dejavu-core xz-utils "${node_packages[@]}")
 
 # For tests/system/xen: the emulator and the contents of the emulated system.
-xen_packages=(qemu-system-x86 lz4 xz-utils zstd binutils gcc libc6-dev libxen-dev bash util-linux mount)
+xen_packages=(qemu-system-x86 lz4 xz-utils zstd binutils gcc libc6-dev libxen-dev bash util-linux mount
+  qemu-system-xen seabios)
 
 # For tests/system/host: the emulator and the tools that build its image.
 host_packages=(qemu-system-x86 qemu-utils mmdebstrap e2fsprogs cpio lz4 zstd xz-utils)

@@ -128,6 +128,13 @@ class ScenarioTest(unittest.TestCase):
         self.assertCountEqual(listed, scripts)
         self.assertEqual(run["CI"], [name for name in run["FULL"] if name in run["CI"]])
 
+    def test_only_the_stub_domain_gets_its_own_boot(self):
+        split = runpy.run_path(str(HERE / "run"))["split_into_boots"]
+        dom0, stub, grub = (markers.Scenario(name, None, ()) for name in ("dom0", "stub-domain", "grub"))
+        self.assertEqual(split([dom0, stub, grub]), [[dom0, grub], [dom0, stub]])
+        for scenarios in ([dom0], [dom0, stub], [dom0, grub]):
+            self.assertEqual(split(scenarios), [scenarios])
+
     def test_probe_reports_checks_declared_by_guest_scenario(self):
         probe = (HERE / "guest/probe.c").read_text("utf-8")
         for name in markers.Scenario.load(HERE / "dom0/scenarios/guest.sh").checks[3:-2]:

@@ -27,6 +27,20 @@ start_daemon() {
     return 1
   }
 }
+# Kills vxenstored, and waits until its supervisor has restarted it.
+kill_daemon() {
+  local pid
+  pid=$(supervised_pid)
+  kill -9 "$pid" && within 10 not kill -0 "$pid" 2>/dev/null && within 40 daemon_responds
+}
+# Replaces vxenstored's file with a copy, as a package upgrade does, and live-updates to the copy.
+update_daemon() {
+  local program=/usr/sbin/vxenstored
+  cp -p "$program" "$program.new" && mv "$program.new" "$program" &&
+    timeout -s KILL 60 xenstore-control live-update "$program" &&
+    within 30 daemon_runs "$program" && daemon_responds
+}
+daemon_runs() { [ "/proc/$(supervised_pid)/exe" -ef "$1" ] && [ "/proc/$(daemon_pid)/exe" -ef "$1" ]; }
 
 start_consoled() {
   xenconsoled --log=guest --log-dir=/var/log/xen/console --pid-file=/run/xen/xenconsoled.pid
@@ -34,6 +48,13 @@ start_consoled() {
 
 console_log() { echo "/var/log/xen/console/guest-$1.log"; }
 console_contains() { grep -q "$2" "$(console_log "$1")" 2>/dev/null; }
+# wait_for_text LOG PATTERN: prints the end of the log if the pattern does not appear.
+wait_for_text() {
+  interval=2 within 150 grep -qs "$2" "$1" || {
+    tail -n 30 "$1"
+    return 1
+  }
+}
 domid() { xl domid "$1" 2>/dev/null; }
 domain_path() { echo "/local/domain/$1"; }
 exists() { xs exists "$1" 2>/dev/null; }
@@ -46,6 +67,8 @@ make_disk() {
 }
 disk_contains() { dd if="$1" bs=512 skip=8 count=1 2>/dev/null | grep -q "^$2"; }
 
+guest_arguments='console=hvc0 quiet loglevel=3 rdinit=/init mitigations=off nokaslr'
+
 # write_config NAME [DISK_IMAGE]: writes the guest's xl configuration to /tmp/NAME.cfg. The guest
 # has xl's default type: PV on x86 and PVH on Arm.
 write_config() {
@@ -53,7 +76,7 @@ write_config() {
     echo "name = '$1'"
     echo "kernel = '/vxs/guest/kernel'"
     echo "ramdisk = '/vxs/guest/initramfs'"
-    echo "extra = 'console=hvc0 quiet loglevel=3 rdinit=/init mitigations=off nokaslr'"
+    echo "extra = '$guest_arguments'"
     echo "memory = $guest_memory_mb"
     echo "on_reboot = 'destroy'"
     echo "on_crash = 'destroy'"
@@ -65,11 +88,7 @@ write_config() {
 create_guest() {
   write_config "$@"
   rm -f "$(console_log "$1")"
-  xl create "/tmp/$1.cfg" || return
-  interval=2 within 150 console_contains "$1" '^guest ready' || {
-    tail -n 30 "$(console_log "$1")"
-    return 1
-  }
+  xl create "/tmp/$1.cfg" && wait_for_text "$(console_log "$1")" '^guest ready'
 }
 
 # ensure_guest NAME [DISK_IMAGE]: creates the guest unless it already exists.

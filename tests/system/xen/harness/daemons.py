@@ -12,7 +12,7 @@ from .packages import XEN
 XEN_BIN = f"/usr/lib/xen-{XEN}/bin"
 PID_FILE = "/run/xen/xenstored.pid"
 # Scenarios that the stock daemons cannot pass, because they need crash recovery or the history.
-VXENSTORED_ONLY = ["kill9", "history"]
+VXENSTORED_ONLY = ["kill9", "history", "grub", "stub-domain"]
 # Scenarios that need the vxenstored binaries even if dom0 starts with a stock daemon.
 NEEDS_VXENSTORED_FILES = ["swap"]
 

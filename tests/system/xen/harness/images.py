@@ -79,6 +79,7 @@ def guest(tree):
     # glibc loads this library with dlopen() when libxenstore cancels its reader thread.
     archive.library("libgcc_s.so.1")
     archive.add(HERE / "guest/agent", "/vxs/agent", 0o755)
+    archive.add(HERE / "guest/serve", "/vxs/serve", 0o755)
     archive.add(HERE / "guest/init", "/init", 0o755)
     # The guest kernel executes this program when it receives a shutdown request.
     archive.text("/usr/sbin/poweroff", "#!/bin/sh\nexec busybox poweroff -f\n", 0o755)

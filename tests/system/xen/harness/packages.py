@@ -25,6 +25,7 @@ XEN = subprocess.check_output(
 KERNELS = {"dom0": "linux-image-amd64", "guest": "linux-image-cloud-amd64"}
 PACKAGES = [
     "busybox-static",
+    "grub-xen-host",
     "libxencall1",
     "libxendevicemodel1",
     "libxenevtchn1",
