@@ -1,6 +1,7 @@
 // The stateful fuzzer of the whole core; see core/README.md. Its mutations keep the steps aligned.
 #include <algorithm>
 #include <random>
+#include <string>
 #include <vector>
 
 #include "tests/fuzz/check.hh"
@@ -17,8 +18,13 @@ class Mutator {
 
   void mutate() {
     // The start and the end of a run cost as much as dozens of steps, so inputs are never short.
-    if (bytes_.size() < 32 * kStepBytes) return insert_random(32);
-    for (std::size_t count = 1 + below(4); count > 0; --count) {
+    if (bytes_.size() < 32 * kStepBytes) return insert_random(bytes_.end(), 32);
+    // Most defects add no branch that could guide the fuzzer, so it must also try much that is new.
+    if (below(2) == 0) {
+      bytes_.resize(below(2) * below(32) * kStepBytes);
+      return insert_random(bytes_.end(), vxs::fuzz::kMaxSteps);
+    }
+    for (std::size_t count = 1 + below(5); count > 0; --count) {
       switch (below(6)) {
         case 0:
           insert_part_of(std::vector(bytes_));
@@ -27,7 +33,7 @@ class Mutator {
           erase(1 + below(6));
           break;
         case 2:
-          insert_random(1 + below(6));
+          insert_random(position(0), 1 + below(6));
           break;
         default:
           bytes_[below(bytes_.size())] = static_cast<unsigned char>(random_());
@@ -58,8 +64,8 @@ class Mutator {
     return bytes_.begin() + static_cast<std::ptrdiff_t>(index * kStepBytes);
   }
 
-  void insert_random(std::size_t steps) {
-    std::generate_n(bytes_.insert(position(0), steps * kStepBytes, 0), steps * kStepBytes,
+  void insert_random(std::vector<unsigned char>::iterator at, std::size_t steps) {
+    std::generate_n(bytes_.insert(at, steps * kStepBytes, 0), steps * kStepBytes,
                     [this] { return static_cast<unsigned char>(random_()); });
   }
 
@@ -73,6 +79,18 @@ class Mutator {
 };
 
 }  // namespace
+
+// Sets defaults. Each input reaches thousands of branches, so libFuzzer's own would keep nearly
+// every input and spend most of the time ranking them.
+extern "C" int LLVMFuzzerInitialize(int* argc, char*** argv) {
+  static std::vector<std::string> defaults{"-entropic=0", "-use_counters=0", "-mutate_depth=2",
+                                           "-use_memmem=0"};
+  static std::vector<char*> arguments(*argv, *argv + *argc + 1);
+  for (std::string& option : defaults) arguments.insert(arguments.begin() + 1, option.data());
+  *argc = static_cast<int>(arguments.size()) - 1;
+  *argv = arguments.data();
+  return 0;
+}
 
 extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t size) {
   vxs::fuzz::run_steps({data, size});

@@ -104,12 +104,12 @@ SUITES = [
     Suite("record", "platform", 8, ONE, "Record a sample of tests/recordings again, with HVM guests",
           'on_hosts 12 record --daemon vxenstored --output "$build/long/recordings" basic hvm',
           needs=("package",), locks="hosts-12"),
-    Suite("xen", "platform", 12, ONE, "Run all scenarios on Xen 4.17; the static programs; a Xenstore domain",
+    Suite("xen", "platform", 15, ONE, "Run all scenarios on Xen 4.17; the static programs; a Xenstore domain",
           """static=(--vxenstored "$build/static/vxenstored-static" --vxs "$build/static/vxs-static")
              part tests/system/xen/run --build "$build"
              part tests/system/xen/run "${static[@]}" guest kill9 history swap
              part tests/system/xen/run "${static[@]}" --xenstore-domain"""),
-    Suite("xen-trixie", "platform", 15, ONE, "Run all scenarios on Xen 4.20; a Xenstore domain; a PVH dom0",
+    Suite("xen-trixie", "platform", 17, ONE, "Run all scenarios on Xen 4.20; a Xenstore domain; a PVH dom0",
           """trixie='tests/system/packages/on_debian --ccache trixie'
              $trixie tools/quickstart
              part $trixie tests/system/xen/run
@@ -187,8 +187,12 @@ SUITES = [
              done""", 2, locks="etcd-3.5"),
     Suite("packages", "soak", 3, ONE, "Run {} random package lifecycles, and test the RPM",
           'sized size tests/system/packages/lifecycle "$build"', 10),
-    Suite("fuzz", "soak", 9, BOTH, "Run each fuzzer for {} s",
+    Suite("fuzz", "soak", 20, BOTH, "Run each fuzzer for {} s",
           "tests/fuzz/run --seconds $size", 40, needs=("tools",)),
+    Suite("fuzz-core", "soak", 25, BOTH, "Run the fuzzer of the core for {} s",
+          "tests/fuzz/run --only core --seconds $size", 1200, needs=("tools",)),
+    Suite("defects", "soak", 15, BOTH, "Fuzz each planted defect for up to {} s",
+          "tests/fuzz/plant --seconds $size", 900, needs=("tools",)),
 
     Suite("footprint", "perf", 15, ONE,
           "Check memory during {} requests and in 128 MiB, and the history's size limits",

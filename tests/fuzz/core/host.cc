@@ -113,23 +113,30 @@ bool Host::is_waiting(unsigned index) const {
          (ring.awaits_shutdown_event || (!ring.is_blamed && clients_[index].is_waiting()));
 }
 
+void Host::await_replies() {
+  for (unsigned index = 0; index < kClients; ++index) {
+    if (clients_[index].read_limit == 0 || clients_[index].write_limit == 0) continue;
+    for (unsigned seconds = 0; is_waiting(index); ++seconds) {
+      require(seconds < 100, kService, "client {} waits for ever", index);
+      pass_time(1'000'000);
+      settle();
+    }
+  }
+}
+
 void Host::rest() {
   trace("rest");
   conditions_.may_crash = has_crashed_ = false;
   fail_journal(0, 0);
   fill_journal(0);
   fail_xen(false, false);
+  settle();
+  await_replies();  // a client that has stopped reading must not block the others
   for (Client& client : clients_) client.read_limit = client.write_limit = SIZE_MAX;
   settle();
   pass_time(1'000'000);
   settle();
-  for (unsigned index = 0; index < kClients; ++index) {
-    for (unsigned seconds = 0; is_waiting(index); ++seconds) {
-      require(seconds < 60, kService, "client {} waits for ever", index);
-      pass_time(1'000'000);
-      settle();
-    }
-  }
+  await_replies();
   audit_leftovers(daemon().server(), model_);
   for (const DomId domid : machine_.xen.domids()) {
     require(exists(domid) || *machine_.xen.at(domid).mappings == 0, kLifetime,
@@ -325,8 +332,10 @@ void Host::request_in(const daemon::Peer& peer, const protocol::Header& header,
             "dom{} has too many outstanding requests", domid);
     client->on_request(header, payload);
   }
-  model_.on_request(peer.id, daemon().server().find_connection(peer.id)->ordinal,
-                    {header, payload});
+  const daemon::Connection& connection = *daemon().server().find_connection(peer.id);
+  model_.on_request(peer.id, connection.ordinal, {header, payload});
+  if (model_.world().has_ended(domid) && !connection.has_transactions())
+    model_.on_transactions_lost(peer.id);
   for (const auto& [id, domain] : model_.world().domains) {
     if (!domain.is_released) continue;
     clients_[id].stop_checking();

@@ -86,6 +86,8 @@ class Host final : private Probe {
   /// Runs one iteration of the daemon, and checks how it treats the ring pages.
   bool run_daemon();
   [[nodiscard]] bool is_waiting(unsigned index) const;
+  /// Passes time until no client that is reading and writing waits for the daemon.
+  void await_replies();
   [[nodiscard]] bool exists(DomId domid) const { return conditions_.boots.contains(domid); }
   [[nodiscard]] protocol::RingPageView page(DomId domid);
   [[nodiscard]] Client* find_client(ConnectionId id);

@@ -61,6 +61,8 @@ class Steps {
     host_.settle();
     for (DomId domid = 1; domid <= 3; ++domid) {
       if (pick_.one_in(2)) host_.client(domid).send(kWatch, strings({"/", "all"}));
+      select(domid);
+      if (pick_.one_in(3)) set_quota();
     }
     host_.settle();
   }
@@ -81,21 +83,22 @@ class Steps {
 
   Action choose_action() {
     // The weights add up to 256. Changing them changes the meaning of the corpus.
-    static constexpr std::pair<Action, unsigned> kActions[] = {{&Steps::write, 26},
+    static constexpr std::pair<Action, unsigned> kActions[] = {{&Steps::write, 24},
                                                                {&Steps::interleave, 16},
                                                                {&Steps::make_directory, 7},
                                                                {&Steps::remove, 13},
-                                                               {&Steps::read, 22},
+                                                               {&Steps::read, 20},
                                                                {&Steps::set_permissions, 14},
                                                                {&Steps::grant, 8},
                                                                {&Steps::watch, 15},
                                                                {&Steps::unwatch, 4},
                                                                {&Steps::start_transaction, 11},
                                                                {&Steps::end_transaction, 12},
-                                                               {&Steps::race, 7},
-                                                               {&Steps::flood, 6},
+                                                               {&Steps::race, 12},
+                                                               {&Steps::flood, 4},
+                                                               {&Steps::stall, 3},
                                                                {&Steps::send_garbage, 5},
-                                                               {&Steps::change_speed, 6},
+                                                               {&Steps::change_speed, 4},
                                                                {&Steps::reconnect, 4},
                                                                {&Steps::damage_ring, 4},
                                                                {&Steps::start_domain, 11},
@@ -196,6 +199,13 @@ class Steps {
     return text.starts_with(home) && pick_.one_in(2) ? text.substr(home.size()) : text;
   }
 
+  /// Often makes path() prefer a node at which requests are likely to succeed.
+  void focus_on_writable_node() {
+    if (pick_.one_in(3)) return;
+    const string node = pick_.one_in(3) ? "/shared/a" : home_of(guest_or_target()) + "/data";
+    recent_paths_ = {node, node + "/a", node, recent_paths_.front()};
+  }
+
   string value() {
     const unsigned choice = pick_.below(16);
     if (choice < 13) return string(choice % 3, "ab\0"[choice / 6]);
@@ -281,10 +291,10 @@ class Steps {
     const unsigned owner = index_;
     client().send(kTransactionStart, strings({""}));
     host_.settle();
-    if (pick_.one_in(2)) recent_paths_.front() = home_of(guest_or_target()) + "/data";
+    focus_on_writable_node();
     for (unsigned count = 1 + pick_.below(3); count > 0; --count) use_tree();
     host_.settle();
-    select(pick_.one_in(3) ? guest_or_target() : pick_.below(kClients));
+    select(pick_.of({guest_or_target(), pick_.below(kClients), kToolstack + 1}));
     (this->*pick_.of({choose_action(), choose_action(), &Steps::use_tree, &Steps::use_tree,
                       &Steps::use_tree, &Steps::grant, &Steps::set_quota,
                       &Steps::destroy_domain}))();
@@ -299,19 +309,20 @@ class Steps {
     Client& other = host_.client(pick_.below(kClients));
     const MessageType type = pick_.of({kRead, kDirectory, kGetPerms, kMkdir, kRm, kWrite});
     const MessageType change = pick_.of({kWrite, kWrite, kRm, kSetPerms});
-    const unsigned rounds = pick_.of({1U, 1U, 1U, 1U, 2U, 7U});
+    const unsigned rounds = pick_.of({1U, 1U, 1U, 1U, 2U, 8U});
+    focus_on_writable_node();
     const string used = path();
-    path();
+    if (pick_.one_in(2)) path();
     const string changed =
         strings({recent_paths_.front()}) + (change == kSetPerms ? permissions(guest_) : "");
-    for (unsigned round = 0; round < rounds && spend(5); ++round) {
+    for (unsigned round = 0; round < rounds && spend(2); ++round) {
       client().send(kTransactionStart, strings({""}));
       host_.settle();
       if (client().transactions.empty()) return;
       const TxId id = client().transactions.back();
       client().transactions.pop_back();
       client().send(type, strings({used}) + (type == kWrite ? "0" : ""), id);
-      client().send(kWrite, strings({"data/result"}), id);
+      if (type != kRm || pick_.one_in(2)) client().send(kWrite, strings({"data/result"}), id);
       other.send(change, changed + (change == kWrite ? to_string(round) : ""));
       host_.settle();
       client().send(kTransactionEnd, strings({"T"}), id);
@@ -363,6 +374,19 @@ class Steps {
     write();
     host_.iterate();
     client().write_limit = 0;
+  }
+
+  /// The client watches a node and stops reading. It or another client then floods that node.
+  void stall() {
+    focus_on_writable_node();
+    if (pick_.one_in(3))
+      toolstack().send(kSetQuota, strings({to_string(guest_), "memory", "6000"}));
+    send(kWatch, strings({recent_paths_.front(), string(pick_.of({1U, 500U, 2000U}), 's')}));
+    host_.settle();
+    trace("connection {} stops reading", client().id());
+    client().read_limit = 0;
+    if (!pick_.one_in(4)) select(pick_.below(kClients));
+    flood();
   }
 
   void reconnect() {
@@ -421,6 +445,12 @@ class Steps {
   }
 
   void destroy_domain() {
+    // Often, one that a transaction of a stub domain depends on.
+    for (const auto& [domid, domain] : host_.model().world().domains) {
+      if (domain.target != kDomIdInvalid && !host_.client(domid).transactions.empty() &&
+          pick_.one_in(2))
+        select(domain.target);
+    }
     if (pick_.one_in(4)) toolstack().send(kRelease, strings({to_string(guest_)}));
     host_.destroy_domain(guest_);
     if (pick_.one_in(6)) host_.destroy_domain(static_cast<DomId>(guest_or_target()));

@@ -46,11 +46,7 @@ void Model::on_restart() {
     session.watcher.allowance.repeats = true;
   }
   fire(std::exchange(unsaved_triggers_, {}), false);
-}
-
-void Model::on_session_lost(ConnectionId id) {
-  sessions_.at(id).transactions.clear();
-  sessions_.at(id).latest.reset();
+  conflicts_caused_.clear();
 }
 
 void Model::on_time_passed(std::int64_t us) {
@@ -58,6 +54,7 @@ void Model::on_time_passed(std::int64_t us) {
     for (auto& [tx, transaction] : session.transactions) transaction.allow_rebase();
     session.unread_us += us;
   }
+  conflicts_caused_.clear();
 }
 
 // --- requests ----------------------------------------------------------------
@@ -208,6 +205,14 @@ Reply Model::end_transaction(Session& session, const Reply& actual) {
     commit({world_.caller(domid), ended.mapped().check_commit()}, true, domid != 0);
   } else {
     ended.mapped().check_no_commit(actual);
+  }
+  if (actual == "EAGAIN" && domid == 0 && ended.mapped().concurrent_commits().size() == 1) {
+    // A guest has five conflict credits, and may regain one while the steps run.
+    const Caller& author = world_.commits.back().author;
+    auto& commits = conflicts_caused_[author.incarnation];
+    commits.insert(world_.commits.size());
+    require(author.privileged || commits.size() <= 6, kService,
+            "dom{} starves the toolstack's transactions", author.domid);
   }
   return actual;
 }

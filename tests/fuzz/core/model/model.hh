@@ -53,8 +53,9 @@ class Model {
   /// The daemon has finished a loop iteration, so a crash no longer repeats its events.
   void on_events_saved() { unsaved_triggers_.clear(); }
   void on_restart();
-  /// The daemon has discarded the session of a ring, which it may do during a RELEASE.
-  void on_session_lost(ConnectionId id);
+  /// A RELEASE can discard these before it fails or is interrupted.
+  void on_session_lost(ConnectionId id) { sessions_.at(id).latest.reset(); }
+  void on_transactions_lost(ConnectionId id) { sessions_.at(id).transactions.clear(); }
 
   // --- what clients do ---------------------------------------------------------
   void on_connect(ConnectionId socket) { sessions_[socket].sender = {.domid = 0, .features = 14}; }
@@ -96,6 +97,8 @@ class Model {
   World world_;
   std::map<ConnectionId, Session> sessions_;
   std::vector<Trigger> unsaved_triggers_;
+  /// The commits of each domain that made dom0's transactions fail, since time last passed.
+  std::map<Incarnation, std::set<std::size_t>> conflicts_caused_;
   std::set<std::pair<DomId, Incarnation>> incarnations_;  ///< all that the daemon has assigned
 };
 

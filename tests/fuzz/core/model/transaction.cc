@@ -1,7 +1,6 @@
 #include "tests/fuzz/core/model/transaction.hh"
 
 #include <algorithm>
-#include <span>
 
 namespace vxs::fuzz {
 namespace {
@@ -47,7 +46,7 @@ bool Transaction::on_any_base(const std::function<bool(Replay&)>& holds) const {
   if (!may_rebase_) return false;
   if (holds_on(world_->head)) return true;
   Tree base = *start_;
-  for (const Commit& commit : std::span(world_->commits).subspan(start_commits_)) {
+  for (const Commit& commit : concurrent_commits()) {
     for (const Operation& write : commit.writes) base.apply(commit.author, write);
     if (holds_on(base)) return true;
   }
@@ -75,7 +74,7 @@ bool Transaction::may_outgrow_quotas() const {
   // No replay accesses more nodes than were ever created or named.
   std::int64_t nodes = std::ssize(start_->nodes());
   for (const Entry& entry : log_) nodes += depth_of(entry.operation.path) + 1;
-  for (const Commit& commit : std::span(world_->commits).subspan(start_commits_)) {
+  for (const Commit& commit : concurrent_commits()) {
     for (const Operation& write : commit.writes) nodes += depth_of(write.path);
   }
   const auto& lowest = world_->domains.at(domid_).lowest_quotas;
@@ -169,7 +168,7 @@ bool Transaction::gives_node_to_dead_domain() const {
 
 bool Transaction::duplicates_name(const std::vector<Operation>& writes) const {
   const auto& now = world_->head.nodes();
-  for (const Commit& commit : std::span(world_->commits).subspan(start_commits_)) {
+  for (const Commit& commit : concurrent_commits()) {
     for (const Operation& other : commit.writes) {
       const bool is_new_name = writes_name(other) && !start_->nodes().contains(other.path) &&
                                now.contains(other.path) && now.at(other.path).value == other.value;

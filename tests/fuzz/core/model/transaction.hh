@@ -8,6 +8,7 @@
 #include <functional>
 #include <memory>
 #include <set>
+#include <span>
 
 #include "tests/fuzz/core/model/world.hh"
 
@@ -30,6 +31,10 @@ class Transaction {
   void on_rights_changed();
   /// A lower bound on the memory that the daemon needs for the transaction.
   [[nodiscard]] std::int64_t bytes() const { return bytes_; }
+
+  [[nodiscard]] std::span<const Commit> concurrent_commits() const {
+    return std::span(world_->commits).subspan(start_commits_);
+  }
 
  private:
   struct Entry {
