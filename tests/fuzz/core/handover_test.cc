@@ -12,6 +12,7 @@
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_machine.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/stock_daemon.hh"
 #include "tests/support/store_dump.hh"
 
