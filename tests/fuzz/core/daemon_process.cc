@@ -159,7 +159,11 @@ ConnectionId DaemonProcess::accept(Descriptor socket) {
   return id;
 }
 
-void DaemonProcess::write_checkpoint(std::string rings) {
+void DaemonProcess::configure(config::Quota quota, std::uint32_t value) {
+  if (server_->quotas().configure_quota(quota, value)) machine_.configured_quotas[quota] = value;
+}
+
+void DaemonProcess::write_checkpoint(const store::SystemState& state, std::string rings) {
   const store::CheckpointMeta meta{.seq = recovered_.journal->last_seq(),
                                    .boot_id = kBootId,
                                    .start_count = machine_.start_count,
@@ -167,19 +171,24 @@ void DaemonProcess::write_checkpoint(std::string rings) {
                                    .clean_shutdown = !rings.empty(),
                                    .rings = std::move(rings)};
   require_success(store::write_checkpoint(machine_.disk, kJournalDirectory, meta,
-                                          recovered_.head->tree(), domains_.state()));
+                                          recovered_.head->tree(), state));
   recovered_.journal->checkpoint_done(meta.seq);
   recovered_.journal->history_done(meta.seq);
+  server_->accounts().trim_history_backlog(meta.seq);
 }
 
-void DaemonProcess::stop() {
+void DaemonProcess::stop(bool loses_journal) {
   sockets_->stop_reading();
   rings_->stop_reading();
   server_->lifecycle().refresh_handles();
   server_->refusals().flush();
   flush();
   rings_->record_indices();
-  write_checkpoint(sessions_->save(store::kMaxRingsBytes).bytes);
+  if (loses_journal) {
+    write_checkpoint({}, {});
+  } else {
+    write_checkpoint(domains_.state(), sessions_->save(store::kMaxRingsBytes).bytes);
+  }
   machine_.session_area = {};
   machine_.sockets.clear();
   machine_.xen.simulate_daemon_crash(false);

@@ -28,6 +28,7 @@ struct Machine final : daemon::Clock {
   store::test::FaultEnv disk;
   std::uint64_t journal_bytes = 0;  ///< the size that the journal reports
   std::uint64_t start_count = 0;
+  config::QuotaSettings configured_quotas;
   // The descriptors that the supervisor holds.
   Descriptor session_area;
   std::map<std::uint64_t, Descriptor> sockets;
@@ -55,9 +56,12 @@ class DaemonProcess {
   bool iterate();
   /// Returns the connection's ID.
   ConnectionId accept(Descriptor socket);
-  void write_checkpoint(std::string rings = {});
+  void write_checkpoint() { write_checkpoint(domains_.state(), {}); }
+  /// Changes a quota in the configuration, and reloads it.
+  void configure(config::Quota quota, std::uint32_t value);
   /// Shuts down together with the supervisor, which closes all sockets and event channels.
-  void stop();
+  /// With `loses_journal`, the next start finds only the tree, as if it came from the history.
+  void stop(bool loses_journal);
 
   [[nodiscard]] daemon::Server& server() { return *server_; }
   [[nodiscard]] daemon::RingServer& rings() { return *rings_; }
@@ -65,6 +69,7 @@ class DaemonProcess {
  private:
   void open_sessions();
   void open_journal();
+  void write_checkpoint(const store::SystemState& state, std::string rings);
   void run_timers();
   void flush();
 
@@ -77,7 +82,7 @@ class DaemonProcess {
   store::PermTable perms_;
   store::TreeStats stats_;
   daemon::RecoveredState recovered_;
-  daemon::Domains domains_{0, {}};
+  daemon::Domains domains_{0, machine_.configured_quotas};
   daemon::EventLoop loop_;
   std::unique_ptr<daemon::Sessions> sessions_;
   std::optional<daemon::RingServer> rings_;

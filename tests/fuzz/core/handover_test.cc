@@ -14,7 +14,7 @@
 #include "tests/support/fake_machine.hh"
 #include "tests/support/shared_memory.hh"
 #include "tests/support/stock_daemon.hh"
-#include "tests/support/store_dump.hh"
+#include "tests/support/wire_client.hh"
 
 namespace vxs::fuzz {
 namespace {
@@ -59,11 +59,10 @@ void hand_over(Host& host) {
   if (std::ranges::any_of(state.connections, [](const auto& ring) { return !ring.input.empty(); }))
     return;
   support::WireClient client(stock.socket_path());
-  const test::StoreDump dump = test::dump_store(client);
-  EXPECT_EQ(dump.size(), world.head.nodes().size());
   for (const auto& [name, node] : world.head.nodes()) {
-    ASSERT_TRUE(dump.contains(name)) << name;
-    EXPECT_EQ(dump.at(name).value, node.value) << name;
+    // C xenstored applies path-max to dom0 too.
+    if (name[0] == '@' || name.size() >= std::min(quotas.global[Quota::kPathMax], 2048U)) continue;
+    EXPECT_EQ(client.call(support::kRead, name + '\0').payload, node.value) << name;
   }
 }
 

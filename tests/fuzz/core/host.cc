@@ -3,6 +3,7 @@
 #include <spdlog/spdlog.h>
 #include <sys/socket.h>
 
+#include "store/xen/uuid.hh"
 #include "tests/fuzz/core/audit.hh"
 
 namespace vxs::fuzz {
@@ -97,6 +98,7 @@ void Host::settle() {
   for (unsigned count = 0; iterate(); ++count)
     require(count < 100'000, kService, "the daemon never becomes idle");
   if (std::exchange(has_new_records_, false)) audit_state(daemon().server(), model_, kAccess);
+  note_lost_transactions();
   audit_accounts(daemon().server(), model_);
 }
 
@@ -154,9 +156,13 @@ bool Host::create_domain(DomId domid) {
   trace("Xen creates dom{}", domid);
   conditions_.boots[domid] = ++last_boot_;
   daemon::DomainInfo& info = machine_.xen.add_domain(domid, kStorePort).info;
-  // A rebooted VM keeps its handle. Only a unique ID always distinguishes it from its predecessor.
+  // A rebooted VM keeps its handle. Only a unique ID in the journal always distinguishes it
+  // from its predecessor.
   if (options_.has_unique_ids) {
     info.unique_id = last_boot_;
+    if (!options_.has_handles) info.handle.reset();
+    const auto& known = model_.world().domains;
+    if (known.contains(domid) && known.at(domid).is_forgotten) change_handle(domid);
   } else {
     machine_.xen.set_handle(domid, static_cast<std::uint8_t>(last_boot_));
   }
@@ -188,8 +194,12 @@ void Host::resume_domain(DomId domid, bool is_soft_reset) {
   rings_[domid].has_channel = false;
 }
 
+std::string Host::uuid(DomId domid) {
+  return xen::format_uuid(machine_.xen.at(domid).info.handle.value_or(daemon::DomainHandle()));
+}
+
 void Host::change_handle(DomId domid) {
-  if (exists(domid) && options_.has_unique_ids)
+  if (exists(domid) && options_.has_unique_ids && options_.has_handles)
     machine_.xen.set_handle(domid, static_cast<std::uint8_t>(++last_boot_));
 }
 
@@ -248,25 +258,35 @@ void Host::start_daemon() {
   } catch (const Crash&) {
     return start_daemon();
   }
-  model_.on_events_saved();
-  for (const auto& [domid, domain] : model_.world().domains) {
-    const daemon::Connection* const ring = daemon().server().find_connection(domain.connection);
-    if (domain.is_released && ring != nullptr && ring->ordinal == 0)
-      model_.on_session_lost(domain.connection);
-  }
+  model_.on_started();
   audit_state(daemon().server(), model_, kDurability);
   for (unsigned index = kToolstack; index < kClients; ++index) {
     if (clients_[index].id() == 0) connect_socket(index);
   }
 }
 
-void Host::restart(bool is_clean, const std::function<void()>& meanwhile) {
-  trace(is_clean ? "the daemon stops" : "the daemon is killed");
-  if (is_clean) {
-    conditions_.may_crash = false;
-    daemon().stop();
+void Host::restart(Exit exit, const std::function<void()>& meanwhile) {
+  const bool loses_journal = exit == Exit::kStopAndLoseJournal;
+  if (loses_journal) {
+    // Unfinished messages are lost with the journal, so only idle and intact rings can continue.
+    rest();
+    for (DomId domid = 1; domid <= kGuests; ++domid) {
+      if (clients_[domid].has_misbehaved() || !rings_[domid].has_channel) destroy_domain(domid);
+    }
+    rest();
+  }
+  trace(exit == Exit::kKill ? "the daemon is killed" : "the daemon stops");
+  if (exit != Exit::kKill) {
+    cancel_crash();
+    daemon().stop(loses_journal);
     for (unsigned index = kToolstack; index < kClients; ++index)
       model_.on_disconnect(std::exchange(clients_[index], {}).id());
+  }
+  if (loses_journal) {
+    trace("the journal is lost");
+    model_.on_journal_lost();
+    clients_ = {};
+    rings_ = {};
   }
   machine_.xen.simulate_daemon_crash(true);
   if (meanwhile) meanwhile();
@@ -282,7 +302,7 @@ void Host::blame_crashes_on(DomId domid) {
     ledger.count_previous_exit(true);
   }
   clients_[domid].stop_checking();
-  restart(false);
+  restart(Exit::kKill);
 }
 
 void Host::crash_later(unsigned calls) {
@@ -320,6 +340,18 @@ void Host::fail_xen(bool queries, bool mappings) {
 
 // --- what the daemon does ----------------------------------------------------
 
+bool Host::may_lose_session(DomId domid) const {
+  return model_.world().has_ended(domid) || !clients_[domid].is_checked();
+}
+
+void Host::note_lost_transactions() {
+  for (const auto& [id, session] : model_.sessions()) {
+    if (session.transactions.empty() || !may_lose_session(session.sender.domid)) continue;
+    const daemon::Connection* const connection = daemon().server().find_connection(id);
+    if (connection != nullptr && !connection->has_transactions()) model_.on_transactions_lost(id);
+  }
+}
+
 void Host::request_in(const daemon::Peer& peer, const protocol::Header& header,
                       std::string_view payload) {
   const DomId domid = peer.caller.domid;
@@ -332,10 +364,10 @@ void Host::request_in(const daemon::Peer& peer, const protocol::Header& header,
             "dom{} has too many outstanding requests", domid);
     client->on_request(header, payload);
   }
-  const daemon::Connection& connection = *daemon().server().find_connection(peer.id);
-  model_.on_request(peer.id, connection.ordinal, {header, payload});
-  if (model_.world().has_ended(domid) && !connection.has_transactions())
-    model_.on_transactions_lost(peer.id);
+  const std::uint64_t ordinal = daemon().server().find_connection(peer.id)->ordinal;
+  if (ordinal == 1 && may_lose_session(domid)) model_.on_session_lost(peer.id);
+  model_.on_request(peer.id, ordinal, {header, payload});
+  note_lost_transactions();
   for (const auto& [id, domain] : model_.world().domains) {
     if (!domain.is_released) continue;
     clients_[id].stop_checking();

@@ -18,6 +18,7 @@ struct HostOptions {
   bool keeps_orphans = false;
   bool has_small_limits = false;  ///< see Conditions
   bool has_unique_ids = false;    ///< recent versions of Xen number their domains
+  bool has_handles = true;        ///< with unique IDs: whether the daemon can read the UUIDs
 };
 
 /// Methods that name a domain do nothing if it is not in a suitable state.
@@ -48,6 +49,7 @@ class Host final : private Probe {
   /// A soft reset closes the event channel, so the domain must be introduced again.
   void resume_domain(DomId domid, bool is_soft_reset);
   void change_handle(DomId domid);
+  [[nodiscard]] std::string uuid(DomId domid);
 
   // --- clients -----------------------------------------------------------------
   void reconnect_socket(unsigned index);
@@ -59,8 +61,13 @@ class Host final : private Probe {
   /// Crashes the daemon after it has called the journal, Xen or the observer `calls` more times.
   void crash_later(unsigned calls);
   void cancel_crash() { conditions_.may_crash = false; }
-  /// Kills the daemon, or stops it together with its supervisor. Calls `meanwhile` and restarts it.
-  void restart(bool is_clean, const std::function<void()>& meanwhile = {});
+  enum class Exit : std::uint8_t {
+    kKill,
+    kStop,  ///< together with its supervisor
+    kStopAndLoseJournal,
+  };
+  /// Ends the daemon, calls `meanwhile`, and starts the next one.
+  void restart(Exit exit, const std::function<void()>& meanwhile = {});
   /// Restarts the daemon as if work for the guest had crashed it twice, which disables its ring.
   void blame_crashes_on(DomId domid);
   /// The journal accepts `accepted` more records, and rejects the next `rejected`.
@@ -92,6 +99,9 @@ class Host final : private Probe {
   [[nodiscard]] protocol::RingPageView page(DomId domid);
   [[nodiscard]] Client* find_client(ConnectionId id);
   void connect_socket(unsigned index);
+  /// The daemon may discard the session of a guest that has damaged its ring or is being released.
+  [[nodiscard]] bool may_lose_session(DomId domid) const;
+  void note_lost_transactions();
   void on_state_change(const store::StateRecord& record);
   void on_ring_reset(const store::ConnectionReset& reset, bool is_by_toolstack);
 

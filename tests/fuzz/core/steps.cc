@@ -307,14 +307,15 @@ class Steps {
   /// Runs transactions, during each of which another client changes a node that they have used.
   void race() {
     Client& other = host_.client(pick_.below(kClients));
-    const MessageType type = pick_.of({kRead, kDirectory, kGetPerms, kMkdir, kRm, kWrite});
-    const MessageType change = pick_.of({kWrite, kWrite, kRm, kSetPerms});
-    const unsigned rounds = pick_.of({1U, 1U, 1U, 1U, 2U, 8U});
+    const MessageType type =
+        pick_.of({kRead, kRead, kDirectory, kDirectory, kGetPerms, kMkdir, kRm, kWrite});
+    const MessageType change = pick_.of({kWrite, kWrite, kMkdir, kRm, kSetPerms});
+    const unsigned rounds = pick_.of({1U, 1U, 1U, 2U, 8U});
     focus_on_writable_node();
     const string used = path();
-    if (pick_.one_in(2)) path();
-    const string changed =
-        strings({recent_paths_.front()}) + (change == kSetPerms ? permissions(guest_) : "");
+    if (pick_.one_in(3)) path();
+    const string changed = recent_paths_.front();
+    const string list = change == kSetPerms ? permissions(guest_) : "";
     for (unsigned round = 0; round < rounds && spend(2); ++round) {
       client().send(kTransactionStart, strings({""}));
       host_.settle();
@@ -323,7 +324,10 @@ class Steps {
       client().transactions.pop_back();
       client().send(type, strings({used}) + (type == kWrite ? "0" : ""), id);
       if (type != kRm || pick_.one_in(2)) client().send(kWrite, strings({"data/result"}), id);
-      other.send(change, changed + (change == kWrite ? to_string(round) : ""));
+      host_.iterate();
+      const string text = to_string(round);
+      other.send(change, change == kMkdir ? strings({changed + '/' + text})
+                                          : strings({changed}) + (change == kWrite ? text : list));
       host_.settle();
       client().send(kTransactionEnd, strings({"T"}), id);
     }
@@ -424,6 +428,10 @@ class Steps {
   void create_home(DomId domid) {
     create(home_of(domid), strings({"n0", 'r' + to_string(domid)}));
     create(home_of(domid) + "/data", strings({'n' + to_string(domid)}));
+    if (pick_.one_in(3)) return;
+    // These let the daemon adopt the domain after the loss of its journal.
+    toolstack().send(kWrite, strings({home_of(domid) + "/vm"}) + "/vm/" + host_.uuid(domid));
+    toolstack().send(kWrite, strings({home_of(domid) + "/store/port"}) + to_string(kStorePort));
   }
 
   void boot(DomId domid) {
@@ -451,7 +459,15 @@ class Steps {
           pick_.one_in(2))
         select(domain.target);
     }
-    if (pick_.one_in(4)) toolstack().send(kRelease, strings({to_string(guest_)}));
+    if (pick_.one_in(8) && spend(40)) {  // so that its clean-up needs several batches
+      for (int i = 0; i < 20; ++i)
+        host_.client(guest_).send(kMkdir, strings({"/shared/" + to_string(i) + string(1900, 'z')}));
+      host_.settle();
+      if (pick_.one_in(2)) inject_fault();
+    }
+    for (const unsigned socket : {kToolstack, kToolstack + 1}) {
+      if (pick_.one_in(5)) host_.client(socket).send(kRelease, strings({to_string(guest_)}));
+    }
     host_.destroy_domain(guest_);
     if (pick_.one_in(6)) host_.destroy_domain(static_cast<DomId>(guest_or_target()));
     if (pick_.one_in(3)) boot(guest_);
@@ -459,10 +475,12 @@ class Steps {
 
   void suspend_or_resume() {
     if (!pick_.one_in(3)) host_.shut_down_domain(guest_, pick_.of<std::uint8_t>({0, 2, 2, 5}));
+    if (pick_.one_in(6)) host_.shut_down_domain(static_cast<DomId>(any_guest()), 3);
     if (pick_.one_in(3)) return;
     if (!pick_.one_in(4)) host_.settle();
     const bool is_soft_reset = pick_.one_in(3);
     host_.resume_domain(guest_, is_soft_reset);
+    if (pick_.one_in(4)) host_.shut_down_domain(guest_, 0);  // before the toolstack's request
     if (is_soft_reset || pick_.one_in(2)) return introduce(guest_);  // as xenopsd does
     if (!pick_.one_in(4)) toolstack().send(kResume, strings({to_string(guest_)}));
   }
@@ -503,7 +521,7 @@ class Steps {
                                                                         : 1;
     const string limit = to_string(unit * pick_.of({0U, 1U, 2U, 2U, 3U, 4U, 5U, 8U, 20U}));
     const string domid = to_string(guest_);
-    switch (pick_.below(8)) {
+    switch (pick_.below(12)) {
       case 0:
         toolstack().send(kSetQuota, strings({quota, limit}));
         return toolstack().send(kGetQuota, strings({quota}));
@@ -511,6 +529,10 @@ class Steps {
         if (quota != "soft-memory")
           toolstack().send(kControl, strings({"quota", "set", quota, limit}));
         return toolstack().send(kGetQuota, strings({domid, quota}));
+      case 2:
+        host_.cancel_crash();
+        return host_.daemon().configure(*config::quota_from_name(quota),
+                                        static_cast<std::uint32_t>(std::stoul(limit)));
       default:
         return toolstack().send(kSetQuota, strings({domid, quota, limit}));
     }
@@ -550,10 +572,12 @@ class Steps {
     if (!spend(10)) return;
     if (pick_.one_in(8)) return host_.blame_crashes_on(guest_);
     if (pick_.one_in(6)) host_.fail_xen(false, true);
-    host_.restart(pick_.one_in(3), [this] {
-      if (pick_.one_in(3)) host_.destroy_domain(guest_);
-      if (pick_.one_in(2)) host_.create_domain(guest_);
-    });
+    using enum Host::Exit;
+    host_.restart(pick_.of({kKill, kKill, kKill, kKill, kKill, kStop, kStop, kStopAndLoseJournal}),
+                  [this] {
+                    if (pick_.one_in(3)) host_.destroy_domain(guest_);
+                    if (pick_.one_in(2)) host_.create_domain(guest_);
+                  });
   }
 
   void inject_fault() {
@@ -593,7 +617,8 @@ void run_steps(std::span<const unsigned char> input, const std::function<void(Ho
   Choices settings(input.first(kStepBytes));
   Host host({.keeps_orphans = settings.one_in(6),
              .has_small_limits = settings.one_in(4),
-             .has_unique_ids = settings.one_in(2)});
+             .has_unique_ids = settings.one_in(2),
+             .has_handles = !settings.one_in(4)});
   Steps steps(host);
   steps.set_up(settings);
   for (std::size_t block = 1; block < blocks; ++block)
@@ -605,7 +630,7 @@ void check_final_state(Host& host) {
   host.rest();
   host.client(kToolstack).send(kControl, strings({"check"}));
   host.settle();
-  host.restart(false);
+  host.restart(Host::Exit::kKill);
   host.rest();
 }
 

@@ -53,7 +53,10 @@ class Model {
   /// The daemon has finished a loop iteration, so a crash no longer repeats its events.
   void on_events_saved() { unsaved_triggers_.clear(); }
   void on_restart();
-  /// A RELEASE can discard these before it fails or is interrupted.
+  void on_started();
+  /// The next daemon starts with only the tree. It may adopt the domains that are still running.
+  void on_journal_lost();
+  /// The daemon has discarded these, with a reason that Host has checked.
   void on_session_lost(ConnectionId id) { sessions_.at(id).latest.reset(); }
   void on_transactions_lost(ConnectionId id) { sessions_.at(id).transactions.clear(); }
 
@@ -95,6 +98,7 @@ class Model {
   void fire_special(const std::string& name, DomId domid);
 
   World world_;
+  config::QuotaSettings configured_quotas_;
   std::map<ConnectionId, Session> sessions_;
   std::vector<Trigger> unsaved_triggers_;
   /// The commits of each domain that made dom0's transactions fail, since time last passed.

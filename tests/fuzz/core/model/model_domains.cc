@@ -134,9 +134,13 @@ void Model::on_state_change(const store::StateRecord& record) {
     set_target(stub->domid, kDomIdInvalid);
   } else if (const auto* quota = std::get_if<store::QuotaSet>(&change);
              quota && !completes_request) {
-    // A domain keeps its quota when the one for new domains changes, even if that request fails.
     const Quota which = *config::quota_from_name(quota->name);
-    world_.domains.at(*quota->domid).quotas.try_emplace(which, world_.global_quotas[which]);
+    if (quota->configured) {
+      world_.global_quotas[which] = configured_quotas_[which] = quota->value;
+      on_quotas_changed();
+    } else {  // A domain keeps its quota when the one for new domains changes.
+      world_.domains.at(*quota->domid).quotas.try_emplace(which, world_.global_quotas[which]);
+    }
   } else if (const auto* reset = std::get_if<store::ConnectionReset>(&change)) {
     const auto session = sessions_.find(reset->connection);
     if (session != sessions_.end() && reset->connection != record.request.connection)
@@ -146,8 +150,11 @@ void Model::on_state_change(const store::StateRecord& record) {
 
 void Model::on_discovery(const store::DomainDiscovered& discovery) {
   const DomId domid = discovery.domid;
-  if (world_.domains.contains(domid)) {  // its handle has changed
-    require(world_.is_running(domid), kLifetime, "dom{} is taken for its predecessor", domid);
+  if (world_.domains.contains(domid)) {  // it is adopted, or its handle has changed
+    Domain& domain = world_.domains.at(domid);
+    require(world_.is_running(domid) && domain.incarnation == discovery.incarnation, kLifetime,
+            "dom{} is taken for its predecessor", domid);
+    domain.is_forgotten = false;
     return;
   }
   const bool is_unique = incarnations_.emplace(domid, discovery.incarnation).second;
@@ -168,6 +175,20 @@ void Model::on_introduction(const store::DomainIntroduced& introduction) {
   domain.connection = introduction.connection;
   sessions_[domain.connection].sender = {.domid = domid, .features = domain.features};
   if (domid != 0) fire_special("@introduceDomain", domid);
+}
+
+void Model::on_journal_lost() {
+  sessions_.clear();
+  world_.global_quotas = configured_quotas_;
+  for (auto& [domid, domain] : world_.domains) {
+    domain = {.incarnation = domain.incarnation, .boot = domain.boot, .is_forgotten = true};
+  }
+  on_quotas_changed();
+}
+
+void Model::on_started() {
+  on_events_saved();
+  std::erase_if(world_.domains, [](const auto& entry) { return entry.second.is_forgotten; });
 }
 
 void Model::on_domain_scan() {

@@ -38,7 +38,8 @@ bool World::is_introduced(DomId domid) const {
 }
 
 bool World::has_ended(DomId domid) const {
-  return domains.contains(domid) && (!is_running(domid) || domains.at(domid).is_released);
+  return domains.contains(domid) &&
+         (!is_running(domid) || domains.at(domid).is_released || domains.at(domid).is_forgotten);
 }
 
 Caller World::caller(DomId domid) const {

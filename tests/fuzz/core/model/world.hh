@@ -60,6 +60,7 @@ struct Domain {
   std::map<Quota, std::uint32_t> quotas{};  ///< those that override the global ones
   config::QuotaSettings lowest_quotas{};    ///< that it has had so far
   bool is_known_dead = false;               ///< Xen has told the daemon
+  bool is_forgotten = false;                ///< with a lost journal, and not adopted yet
   bool is_released = false;  ///< a toolstack has sent RELEASE, which may not have completed
 };
 
