@@ -1,12 +1,14 @@
 #include "daemon/update/handover_to_stock.hh"
 
 #include <elf.h>
+#include <fmt/format.h>
 #include <glob.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <cstring>
+#include <set>
 #include <string_view>
 #include <utility>
 
@@ -70,6 +72,21 @@ void add_quota(config::Quota quota, std::uint32_t value, std::vector<std::string
   }
 }
 
+/// C xenstored drops a stub domain's target unless it has already restored the target's ring.
+auto with_targets_first(const HandoverState& state) {
+  const auto chain_length = [&domains = state.system.domains](const auto& connection) {
+    std::set<DomId> stubs;  // They can form a cycle.
+    auto domain = domains.find(connection.ring.value_or(kDomIdInvalid));
+    while (domain != domains.end() && domain->second.target != kDomIdInvalid &&
+           stubs.insert(domain->first).second)
+      domain = domains.find(domain->second.target);
+    return stubs.size();
+  };
+  auto connections = state.connections;
+  std::ranges::stable_sort(connections, {}, chain_length);
+  return connections;
+}
+
 }  // namespace
 
 Result<void> check_stock_can_load(daemon::Server& server) {
@@ -77,7 +94,11 @@ Result<void> check_stock_can_load(daemon::Server& server) {
   if (server.remover().has_dead_domains() || server.lifecycle().needs_rescan())
     return rejected("The nodes of a destroyed domain are still being removed. Try again.");
   for (const auto& [owner, account] : server.accounts().all()) {
-    if (server.domains().is_introduced(owner.domid) ||
+    // The stream gives the nodes of a dead owner to the daemon's own domain.
+    const bool is_dead =
+        owner.incarnation == kIncarnationStale ||
+        server.domains().state().is_dead({.domid = owner.domid, .incarnation = owner.incarnation});
+    if (is_dead || server.domains().is_introduced(owner.domid) ||
         account->usage(config::Quota::kNodes).used == 0)
       continue;
     return rejected(fmt::format(
@@ -164,7 +185,7 @@ std::string installed_daemons() {
 
 Result<store::migration::ExportResult> write_stream(const HandoverState& state, EnvFile& file) {
   auto exported =
-      VXS_TRY(store::migration::export_state(state.tree, state.system, state.connections,
+      VXS_TRY(store::migration::export_state(state.tree, state.system, with_targets_first(state),
                                              {.version = state.version,
                                               .descriptors = state.descriptors,
                                               .store_domid = state.config.store_domid,

@@ -149,7 +149,10 @@ class Exporter {
       if (!perms_.empty() && system_.is_dead(entry)) continue;
       perms_.push_back({.domid = entry.domid, .access = entry.access, .stale = is_stale(entry)});
     }
-    if (!perms_.front().stale) declared_domains_.insert(perms_.front().domid);
+    // C xenstored ignores the flag of an owner, and would give the node to the domid's next user.
+    stream::NodePerm& owner = perms_.front();
+    if (owner.stale) owner = {.domid = options_.store_domid, .access = owner.access};
+    declared_domains_.insert(owner.domid);
     put(stream::Node{.perms = perms_, .path = path, .value = node.value()}, path);
   }
 

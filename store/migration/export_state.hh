@@ -48,9 +48,9 @@ struct ExportResult {
 ///
 /// From `system`, the stream includes the watches of these connections (in registration order),
 /// targets, unique IDs, global quotas, and the features and quotas of each domain that has a ring
-/// or owns a node. Permissions of previous domain instances are marked stale. The stream cannot
-/// represent observed shutdowns, disabled rings or generations. The other daemon detects shutdowns
-/// and ring violations again.
+/// or owns a node. Permissions of previous domain instances are marked stale, and their nodes
+/// are given to the store domain. The stream cannot represent observed shutdowns, disabled rings or
+/// generations. The other daemon detects shutdowns and ring violations again.
 ///
 /// Returns an error message if a node or connection does not fit in a record, such as a value
 /// longer than 65535 bytes. Client-supplied strings in the message are escaped.

@@ -102,6 +102,20 @@ TEST(ExportTest, H10_C16_OmitsDeadEntriesAndMarksStaleOnes) {
   EXPECT_THAT(stale, ElementsAre(false, true, false, false, true));
 }
 
+TEST(ExportTest, H10_ReusedDomidDoesNotInheritTheNodesOfADeadOwner) {
+  for (const Incarnation dead : {Incarnation{4}, kIncarnationStale}) {
+    State state;
+    add_ring(state, 5, 3);
+    state.add_node("/a", "", {{.domid = 5, .access = Access::kWrite, .incarnation = dead}});
+    std::string stream;
+    ASSERT_TRUE(export_to(stream, state, rings_from_state(state.system), wire::Version::k1));
+    State imported;
+    ASSERT_TRUE(import_from(stream, imported));
+    EXPECT_EQ(imported.tree.find("/a")->perms()->entries()[0],
+              (PermEntry{.domid = 0, .access = Access::kWrite}));
+  }
+}
+
 // C xenstored exits if it reads a domain record for a domain that has no ring and owns no node.
 TEST(ExportTest, H10_UnreferencedDomainIsReportedAsLost) {
   State state;

@@ -348,6 +348,20 @@ TEST_F(UnintroducedGuest, Bug_H7_BlocksHandoverWhileItOwnsNodes) {
   EXPECT_EQ(read(dom0, "/read"), "1");
 }
 
+class StubDomains : public SwapFixture {};
+TEST_F(StubDomains, H9_KeepTargetsWithHigherDomidsInAHandover) {
+  swap_to_vxenstored();
+  std::vector<FakeGuest> chain;
+  for (const std::uint32_t domid : {5U, 6U, 7U}) chain.push_back(guest(domid));
+  WireClient dom0 = client();
+  ASSERT_EQ(dom0.call(support::kSetTarget, zstrings({"5", "6"})).error(), "");
+  ASSERT_EQ(dom0.call(support::kSetTarget, zstrings({"6", "7"})).error(), "");
+  swap_to_stock();
+  EXPECT_EQ(write(chain[0], "/local/domain/6/x", "1"), "");
+  EXPECT_EQ(write(chain[1], "/local/domain/7/x", "1"), "");
+  EXPECT_EQ(write(chain[0], "/local/domain/7/y", "1"), "EACCES");
+}
+
 std::string direction_name(const testing::TestParamInfo<Direction>& info) {
   switch (info.param) {
     case Direction::kToVxenstored:
