@@ -17,6 +17,7 @@ SCRIPT = Path(__file__).resolve().parents[4] / "tools/packaging/vxenstored-enabl
 BASH = shutil.which(os.environ.get("VXS_BASH", "bash"))
 DROP_IN = "etc/vxenstored/vxenstored.d/00-enable.toml"
 SETTINGS = "etc/sysconfig/xencommons"
+DUMP = "run/xenstored/state_dump"
 WARNING = "cannot resume from its state dump"
 
 
@@ -108,6 +109,47 @@ class XapiHost(unittest.TestCase):
         self.boot("xapi")
         self.write("fail-late", "")
         self.assertIn("no daemon is responding", self.run_script(status=1))
+
+    def prepare_rollback(self, live_update):
+        """Enables vxenstored. The next live update runs the given shell commands."""
+        self.boot("xen")
+        self.run_script()
+        self.write("sys/hypervisor/version/major", "4\n")
+        self.write("sys/hypervisor/version/minor", "17\n")
+        (self.root / DUMP).parent.mkdir(parents=True)
+        for path, text in {
+            "usr/sbin/xenstored": "",
+            "bin/xenstore-exists": "false",
+            "bin/vxs": f"echo vxs import --replace {DUMP}",
+            "bin/xenstore-control": re.sub(r"(?<=live-update\) ).*(?= ;;)", live_update,
+                                           self.read("bin/xenstore-control")),
+        }.items():
+            self.write(path, f"#!/bin/sh\n{text}\n").chmod(0o755)
+
+    def expect_failed_rollback(self, message):
+        settings = self.read(SETTINGS)
+        self.assertIn(message, self.run_script(name="vxenstored-disable", status=1))
+        self.assertEqual(self.read(SETTINGS), settings)
+
+    def test_rollback_detects_that_c_xenstored_has_exited(self):
+        self.prepare_rollback(f": >{DUMP}; rm running")
+        self.expect_failed_rollback("did not load the store")
+        self.expect_failed_rollback("has left the store")
+        self.boot("xen")
+        self.assertIn("has left the store", self.run_script(status=1))
+
+    def test_rollback_detects_an_empty_restart(self):
+        self.prepare_rollback(f": >{DUMP}")
+        self.expect_failed_rollback("did not load the store")
+        self.expect_failed_rollback("has left the store")
+
+    def test_rollback_discards_only_the_transactions_of_guests(self):
+        self.prepare_rollback('if [ "$2" = -F ]; then echo C >running; else cat refusal; false; fi')
+        refusal = "Domains with long running transactions:\nDomain 10: 60 s"
+        self.write("refusal", refusal + "\nDomain 0: 60 s")
+        self.expect_failed_rollback("nothing was changed")
+        self.write("refusal", refusal)
+        self.assertIn("Domain 10", self.run_script(name="vxenstored-disable"))
 
 
 if __name__ == "__main__":
