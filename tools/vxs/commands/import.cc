@@ -20,6 +20,7 @@
 #include "store/base/error_text.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
+#include "store/base/shell_text.hh"
 #include "store/base/subprocess.hh"
 #include "store/history/format/newest_seq.hh"
 #include "store/journal/checkpoint/checkpoint.hh"
@@ -67,12 +68,41 @@ Result<void> check_directories_empty(const std::string& journal, const std::stri
   return {};
 }
 
-/// Returns the counters for a checkpoint that supersedes any existing journal and history.
-Result<store::CheckpointMeta> next_counters(const std::string& journal, const Location& location) {
-  const auto env = make_posix_env();
+Result<store::RecoveryReport> read_old_journal(const std::string& journal,
+                                               const Location& location) {
   StateTree old(location.control_domid);
   store::RecoveryReport found;
-  VXS_TRY(store::load_state(*env, journal, current_boot_id(), old.perms(), old.tree(), found));
+  const auto loaded = store::load_state(*make_posix_env(), journal, current_boot_id(), old.perms(),
+                                        old.tree(), found);
+  if (loaded) return found;
+  Error error = loaded.error();
+  if (error.kind == Error::Kind::kDamaged)
+    error.hint =
+        fmt::format("run 'mv {0} {0}.damaged', and repeat the import", shell_word(journal));
+  return tl::unexpected(error);
+}
+
+void note_dropped_domains(const store::RecoveryReport& old, migration::ImportResult& imported) {
+  if (old.from_other_boot) return;
+  for (const auto& [domid, domain] : old.system.domains) {
+    if (!domain.introduced || imported.system.domains.contains(domid)) continue;
+    imported.notes.push_back(fmt::format(
+        "dom{} is only in the replaced store, and loses its nodes and its connection", domid));
+  }
+}
+
+/// Stops `vxs status` from reporting a lost store, and from offering a stream that is now outdated.
+void clear_store_loss(const std::string& socket, migration::ImportResult& imported) {
+  ::unlink(process::loss_record_path(socket).c_str());
+  const std::string stream = std::filesystem::path(socket).replace_filename("state_dump");
+  if (make_posix_env()->rename_file(stream, stream + ".old"))
+    imported.notes.push_back(fmt::format("renamed {0} to {0}.old", stream));
+}
+
+/// Returns the counters for a checkpoint that supersedes any existing journal and history.
+Result<store::CheckpointMeta> next_counters(const store::RecoveryReport& found,
+                                            const Location& location) {
+  const auto env = make_posix_env();
   const Seq history_seq = VXS_TRY(store::newest_history_seq(*env, location.history_dir));
   store::CheckpointMeta meta;
   meta.seq = std::max(found.last_seq, history_seq) + 1;
@@ -178,7 +208,9 @@ int run(Context& context, const ImportOptions& options) {
   }
   const auto lock = lock_journal_directory(directory);
   if (!lock) return report(context, lock.error());
-  const auto meta = next_counters(directory, *location);
+  const auto old = read_old_journal(directory, *location);
+  if (!old) return report(context, old.error());
+  const auto meta = next_counters(*old, *location);
   if (!meta) return report(context, meta.error());
   migration::ImportOptions import_options;
   import_options.seq = meta->seq;
@@ -191,12 +223,12 @@ int run(Context& context, const ImportOptions& options) {
     import_options.default_quotas.push_back({.name = info.name, .value = info.default_value});
   }
   StateTree state(location->control_domid);
-  const auto imported = read_stream(options.file, state, import_options);
+  auto imported = read_stream(options.file, state, import_options);
   if (!imported) return report(context, imported.error());
   const auto written = write_state(directory, state, *imported, *meta);
   if (!written) return report(context, written.error());
-  if (directory == location->journal_dir)
-    ::unlink(process::loss_record_path(location->socket).c_str());
+  note_dropped_domains(*old, *imported);
+  if (directory == location->journal_dir) clear_store_loss(location->socket, *imported);
   print(context, directory, *imported);
   return kExitOk;
 }

@@ -122,6 +122,10 @@ std::string find_saved_state(const HealthSnapshot& health) {
   std::error_code error;
   const auto saved = fs::last_write_time(stream, error);
   if (error) return {};
+  // C xenstored leaves its stream behind if it cannot execute its successor, and keeps serving.
+  // Only a stock daemon that has created its socket since then has started empty.
+  const bool is_stock = !health.daemon && client::is_stock_daemon_error(health.daemon.error());
+  if (is_stock && fs::last_write_time(socket, error) < saved) return {};
   const auto started = fs::last_write_time(config::history_path_file(socket), error);
   const bool is_current =
       health.losses.cause == process::kEmptyStoreCause || (!health.daemon && saved >= started);

@@ -80,7 +80,12 @@ class ProblemFinder {
   }
 
   void check_daemon_down(const Error& error) {
-    if (client::is_stock_daemon_error(error)) {
+    if (client::is_stock_daemon_error(error) && !health_.saved_state.empty()) {
+      add("daemon-down", error.text() + ".",
+          "The stock daemon started with an empty store, so older guests cannot use Xenstore. Run "
+          "'vxenstored-enable --next-boot', and kill the stock daemon. " +
+              start_advice());
+    } else if (client::is_stock_daemon_error(error)) {
       add("daemon-down", error.text() + ".",
           "Xenstore works, but no history is recorded. Run 'vxenstored-enable' to switch to "
           "vxenstored without disconnecting clients or guests.");
@@ -442,7 +447,8 @@ class ProblemFinder {
       add("history-not-written",
           fmt::format("The history is suspended: low disk space in {}.", directory),
           fmt::format("Xenstore is unaffected. Free space is {}, and keep-free reserves {}. "
-                      "Free some disk space; the history then resumes automatically.",
+                      "Free some disk space, or set max-size in the [history] section of the "
+                      "configuration to a size that fits; the history then resumes automatically.",
                       space.total == 0 ? "unknown" : format_size(space.free),
                       format_size(min_free)));
     } else if (state == HistoryState::kFailing || state == HistoryState::kUnavailable) {
@@ -457,7 +463,8 @@ class ProblemFinder {
       add("history-disk-low",
           fmt::format("Low disk space for the history: {} free in {}.", format_size(space.free),
                       directory),
-          fmt::format("At {} (keep-free), the history is suspended. Free some disk space.",
+          fmt::format("At {} (keep-free), the history is suspended. Free some disk space, or set "
+                      "max-size in the [history] section of the configuration to a size that fits.",
                       format_size(min_free)));
     } else if (state == HistoryState::kOk && health_.history_reach) {
       check_history_fits(*health_.history_reach);

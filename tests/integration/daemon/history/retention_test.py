@@ -69,6 +69,7 @@ class RetentionTest(unittest.TestCase):
         self.host.sync()
         self.expect_weeks(3)
         self.suspend()
+        self.assertIn("or set max-size", self.status())
         self.host._clock[DISK_TOTAL] = 200 * MIB  # as ZFS reports it
         self.host.set_free_space(5 * MIB)
         self.host.configure(max_age="100d")

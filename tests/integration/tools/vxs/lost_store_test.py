@@ -1,14 +1,18 @@
 """Tests a start without the previous store while guests are running, and the advice of `vxs status`."""
 
+import glob
 import json
 import re
 import shutil
 import unittest
 import uuid
 
-from programs import BUILD, ENVIRONMENT, run
+from programs import BUILD, ENVIRONMENT, Background, run, wait_until
 from simulated_host import STORE_GFN, SimulatedHost
 from wire_client import TIMEOUT, Type
+
+STOCK_DAEMONS = [path for root in ("", BUILD / "xen-utils")
+                 for path in glob.glob(f"{root}/usr/lib/xen-4.*/bin/xenstored")]
 
 
 class LostStoreTest(unittest.TestCase):
@@ -126,6 +130,47 @@ class LostStoreTest(unittest.TestCase):
                          1, "a running daemon's store must not be replaced")
         self.expect_import("store-lost")
         self.assertEqual(self.guest.call(Type.READ, "data/late"), "1")
+
+    def test_an_imported_stream_is_not_offered_again(self):
+        self.hand_over()
+        self.expect_import("daemon-down")
+        self.host.supervisor.stop()
+        (self.host.state / "shutdown/clean-shutdown").unlink()  # as after a crash
+        self.start_without_journal()
+        self.expect_empty()
+        self.assertNotIn("import", self.problem("store-lost")["advice"])
+
+    def test_import_names_the_domains_that_it_drops(self):
+        self.host.vxs("export", self.host.dir / "saved")
+        self.host.start_vm("newer")
+        self.host.supervisor.stop()
+        output = self.host.vxs("import", "--replace", self.host.dir / "saved").stdout
+        self.assertEqual(re.findall(r"(dom\d+) is only in the replaced store", output), ["dom2"])
+        self.host.start_daemon()
+
+    def test_import_over_a_damaged_journal(self):
+        self.hand_over()
+        for path in (self.host.run_dir / ".vxenstored/journal").iterdir():
+            with open(path, "r+b") as file:
+                file.seek(20)
+                file.write(b"X" * 200)
+        error = self.host.vxs("import", "--replace", self.host.run_dir / "state_dump", check=False).stderr
+        self.assertIn("run 'mv ", error)
+        run("sh", "-c", re.search(r"'(mv [^']*)'", error)[1])
+        self.expect_import("daemon-down")
+
+    @unittest.skipUnless(STOCK_DAEMONS, "C xenstored is not installed")
+    def test_stock_daemon_after_a_failed_handover(self):
+        self.hand_over()
+        environment = self.host.environment | {
+            "FAKEXEN_DIR": self.host.run_dir / "machine", "FAKEXEN_RUNDIR": self.host.run_dir,
+            "XENSTORED_ROOTDIR": self.host.run_dir, "LD_PRELOAD": BUILD / "tests/fakexen/libfakexen.so"}
+        with Background(STOCK_DAEMONS[0], "-N", env=environment):
+            wait_until(lambda: "vxenstored-enable" in self.problem("daemon-down")["advice"], "C xenstored serves")
+            self.assertRegex(self.problem("daemon-down")["advice"], "empty store.*import --replace")
+            (self.host.run_dir / "state_dump").touch()  # as after a failed live update of that daemon
+            self.assertIn("Xenstore works", self.problem("daemon-down")["advice"])
+        self.expect_import("daemon-down")
 
 
 if __name__ == "__main__":
