@@ -95,10 +95,12 @@ void DomainRecovery::adopt_unknown_domains(const store::Tree& tree,
     if (!info.handle || nodes.handle != info.handle || incarnation == 0) continue;
     if (rings_.was_replaced(info.domid, nodes.port)) continue;
     ++count;
+    // Hypervisor::domains() may omit the unique ID, which identifies a domain that has no ring.
+    const DomainInfo details = hypervisor_->domain(info.domid).value_or(info).value_or(info);
     recorder_.force_record(store::DomainDiscovered{.domid = info.domid,
                                                    .incarnation = incarnation,
                                                    .handle = *info.handle,
-                                                   .unique_id = info.unique_id});
+                                                   .unique_id = details.unique_id});
     if (nodes.port == 0) continue;
     recorder_.force_record(introduced_.make_introduction(info.domid, nodes.gfn, nodes.port));
     if (!restore_ring(info.domid)) remover_.mark_dead_at_restart(info.domid);

@@ -98,7 +98,10 @@ void Host::settle() {
   for (unsigned count = 0; iterate(); ++count)
     require(count < 100'000, kService, "the daemon never becomes idle");
   if (std::exchange(has_new_records_, false)) audit_state(daemon().server(), model_, kAccess);
-  note_lost_transactions();
+  for (const auto& [domid, domain] : model_.world().domains) {
+    // Until the guest's next request, a crash restores those that a failed RELEASE has discarded.
+    if (!domain.is_released) note_lost_transactions(domid, domain.connection);
+  }
   audit_accounts(daemon().server(), model_);
 }
 
@@ -344,12 +347,10 @@ bool Host::may_lose_session(DomId domid) const {
   return model_.world().has_ended(domid) || !clients_[domid].is_checked();
 }
 
-void Host::note_lost_transactions() {
-  for (const auto& [id, session] : model_.sessions()) {
-    if (session.transactions.empty() || !may_lose_session(session.sender.domid)) continue;
-    const daemon::Connection* const connection = daemon().server().find_connection(id);
-    if (connection != nullptr && !connection->has_transactions()) model_.on_transactions_lost(id);
-  }
+void Host::note_lost_transactions(DomId domid, ConnectionId id) {
+  const daemon::Connection* const connection = daemon().server().find_connection(id);
+  if (may_lose_session(domid) && connection != nullptr && !connection->has_transactions())
+    model_.on_transactions_lost(id);
 }
 
 void Host::request_in(const daemon::Peer& peer, const protocol::Header& header,
@@ -367,7 +368,7 @@ void Host::request_in(const daemon::Peer& peer, const protocol::Header& header,
   const std::uint64_t ordinal = daemon().server().find_connection(peer.id)->ordinal;
   if (ordinal == 1 && may_lose_session(domid)) model_.on_session_lost(peer.id);
   model_.on_request(peer.id, ordinal, {header, payload});
-  note_lost_transactions();
+  note_lost_transactions(domid, peer.id);
   for (const auto& [id, domain] : model_.world().domains) {
     if (!domain.is_released) continue;
     clients_[id].stop_checking();

@@ -101,7 +101,7 @@ class Host final : private Probe {
   void connect_socket(unsigned index);
   /// The daemon may discard the session of a guest that has damaged its ring or is being released.
   [[nodiscard]] bool may_lose_session(DomId domid) const;
-  void note_lost_transactions();
+  void note_lost_transactions(DomId domid, ConnectionId id);
   void on_state_change(const store::StateRecord& record);
   void on_ring_reset(const store::ConnectionReset& reset, bool is_by_toolstack);
 
