@@ -34,7 +34,7 @@ HELPERS = {
         ("store/base/", "store/journal/", "store/history/", "daemon/files/journal_files.cc",
          # These move existing files, or create directories.
          "daemon/history/history_storage.cc", "daemon/logging/trace_file.cc", "daemon/process/directories.cc",
-         "daemon/supervisor/protocol/handover.cc", "daemon/update/take_over.cc",
+         "daemon/supervisor/protocol/handover.cc", "daemon/update/take_over.cc", "tools/vxs/commands/import.cc",
          "replication/app/ha_directories.cc", "replication/copies/worker/copy.cc",
          # The last private copy.
          "replication/etcd/departures.cc")),
