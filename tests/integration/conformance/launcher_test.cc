@@ -132,6 +132,7 @@ class DebianHost : public ::testing::Test {
         {"/run/", host_path("run/")},
         {"/etc/default/xen", host_path("etc/default/xen")},
         {kHelpers, host_path("bin")},
+        {"/usr/libexec/xen-qemu", host_path("missing/qemu")},  // needs a real hypervisor
         {"/usr/bin/choom", host_path("bin/choom")}};
     for (const auto& [path, replacement] : paths) {
       for (auto pos = text.find(path); pos != std::string::npos;
