@@ -151,6 +151,10 @@ class XapiHost(unittest.TestCase):
         self.write("refusal", refusal)
         self.assertIn("Domain 10", self.run_script(name="vxenstored-disable"))
 
+    def test_rollback_discards_overlapping_transactions(self):
+        self.prepare_rollback('if [ "$2" = -F ]; then echo C >running; else echo Overlapping transactions; false; fi')
+        self.assertIn("discarding", self.run_script(name="vxenstored-disable"))
+
 
 if __name__ == "__main__":
     unittest.main()
