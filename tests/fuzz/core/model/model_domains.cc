@@ -96,6 +96,8 @@ Reply Model::execute_domain_request(DomId domid, const Request& request, const R
 
 void Model::set_target(DomId stub, DomId target) {
   Domain& domain = world_.domains.at(stub);
+  if (domain.target != kDomIdInvalid && domain.target != target)
+    sessions_.at(domain.connection).watcher.allowance.has_lost_target = true;
   domain.target = target;
   for (auto& [id, transaction] : sessions_.at(domain.connection).transactions)
     transaction.on_rights_changed();

@@ -67,12 +67,13 @@ bool Watcher::has(const Watch& watch) const {
 
 void Watcher::add(const Watch& watch) {
   watches_.push_back(watch);
-  expect(watch, {.path = watch.path, .audience = {}}, true);
+  expect(watch, {.path = watch.path, .audience = {}}, true, false);
 }
 
 void Watcher::remove(const Watch& watch) { std::erase_if(watches_, same_watch_as(watch)); }
 
-void Watcher::expect(const Watch& watch, const Trigger& trigger, bool is_required) {
+void Watcher::expect(const Watch& watch, const Trigger& trigger, bool is_required,
+                     bool needs_target) {
   const std::string path = trigger.path.substr(watch.prefix);
   const std::size_t size = path.size() + watch.token.size() + 2;
   Expected& event = expected_[{watch.token, path}];
@@ -81,17 +82,22 @@ void Watcher::expect(const Watch& watch, const Trigger& trigger, bool is_require
   backlog_ += size + 100;
   if (!is_required || size > protocol::kMaxPayload) return;
   event.is_owed = true;
+  if (!needs_target) event.needs_target = false;
   if (!trigger.is_by_guest) event.is_owed_exactly = true;
 }
 
 std::size_t Watcher::fire(const Trigger& trigger, const Caller& caller, bool is_required) {
-  const auto may_read = [&](const Perms& perms) {
-    return transactions::test::may_read(caller, perms);
+  const auto may_read = [&trigger](const Caller& reader) {
+    return std::ranges::any_of(trigger.audience, [&reader](const Perms& perms) {
+      return transactions::test::may_read(reader, perms);
+    });
   };
-  if (std::ranges::none_of(trigger.audience, may_read)) return 0;
+  if (!may_read(caller)) return 0;
+  Caller alone = caller;
+  alone.target = kDomIdInvalid;
   const std::size_t before = backlog_;
   for (const Watch& watch : watches_) {
-    if (watch_matches(watch, trigger)) expect(watch, trigger, is_required);
+    if (watch_matches(watch, trigger)) expect(watch, trigger, is_required, !may_read(alone));
   }
   return backlog_ - before;
 }
@@ -116,6 +122,7 @@ void Watcher::check_event(const std::string& path, const std::string& token) {
 
 void Watcher::check_nothing_is_missing() {
   for (const auto& [key, event] : expected_) {
+    if (event.needs_target && allowance.has_lost_target && allowance.repeats) continue;
     require(!event.is_owed || allowance.loses, kDelivery, "no event for {} with the token {}",
             key.second, key.first);
   }

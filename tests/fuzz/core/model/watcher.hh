@@ -47,6 +47,8 @@ class Watcher {
     bool repeats = false;
     bool coalesces_guests = false;  ///< those that guests caused
     bool loses = false;             ///< drops or coalesces any
+    /// A restart fires the events again, but with the rights that a stub domain has by then.
+    bool has_lost_target = false;
   };
   Allowance allowance;
 
@@ -59,10 +61,11 @@ class Watcher {
     int count = 0;  ///< how often it may still arrive; identical events can be merged
     bool is_owed = false;
     bool is_owed_exactly = false;       ///< because the host caused it
+    bool needs_target = true;           ///< only the rights of a target permit it
     std::size_t min_length = SIZE_MAX;  ///< of a coalesced path
   };
 
-  void expect(const Watch& watch, const Trigger& trigger, bool is_required);
+  void expect(const Watch& watch, const Trigger& trigger, bool is_required, bool needs_target);
 
   std::vector<Watch> watches_;
   std::map<std::pair<std::string, std::string>, Expected> expected_;  ///< by token and path
