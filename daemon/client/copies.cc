@@ -46,34 +46,28 @@ Result<std::string> call_copy_service(const CopyPaths& paths, CopyPacket request
 
 }  // namespace
 
-std::string CopyPaths::in_memory() const {
+std::string CopyPaths::run_directory() const {
   return config::runtime_directory(std::filesystem::path(daemon_socket).parent_path()) + "/copies";
 }
 
-std::string CopyPaths::service_socket() const { return in_memory() + ".socket"; }
+std::string CopyPaths::service_socket() const { return run_directory() + ".socket"; }
 
-std::string CopyPaths::copy(const std::string& host, bool is_in_memory) const {
-  return fmt::format("{}/{}.git", is_in_memory ? in_memory() : on_disk, host);
+std::string CopyPaths::copy(const std::string& host) const {
+  return fmt::format("{}/{}.git", directory, host);
 }
 
 std::string CopyPaths::find(const std::string& host) const {
   if (host.find('/') != std::string::npos) return {};
-  for (const bool is_in_memory : {true, false}) {
-    std::error_code ignored;
-    if (std::filesystem::exists(copy(host, is_in_memory) + "/refs/heads/main", ignored))
-      return copy(host, is_in_memory);
-  }
-  return {};
+  std::error_code ignored;
+  return std::filesystem::exists(copy(host) + "/refs/heads/main", ignored) ? copy(host) : "";
 }
 
 std::vector<std::string> CopyPaths::hosts() const {
   std::set<std::string> names;
-  for (const std::string& directory : {in_memory(), on_disk}) {
-    std::error_code error;
-    for (std::filesystem::directory_iterator entry(directory, error), end; !error && entry != end;
-         entry.increment(error)) {
-      if (entry->path().extension() == ".git") names.insert(entry->path().stem());
-    }
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry(directory, error), end; !error && entry != end;
+       entry.increment(error)) {
+    if (entry->path().extension() == ".git") names.insert(entry->path().stem());
   }
   return {names.begin(), names.end()};
 }
@@ -84,7 +78,7 @@ Result<HostCopy> request_copy(const CopyPaths& paths, const std::string& host,
   HostCopy copy{.directory = paths.find(host), .warning = reply ? "" : reply.error().message};
   if (!copy.directory.empty()) return copy;
   return not_found(fmt::format("cannot read the history of {}: {}", host,
-                               reply ? "there is no copy in " + paths.on_disk : copy.warning),
+                               reply ? "there is no copy in " + paths.directory : copy.warning),
                    reply ? "see 'vxs pool copies'" : reply.error().hint);
 }
 

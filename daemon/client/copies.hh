@@ -13,12 +13,12 @@ namespace vxs::client {
 
 struct CopyPaths {
   std::string daemon_socket;  ///< of this host's Xenstore daemon, which need not exist
-  std::string on_disk;        ///< `copies-dir` in [replication]
+  std::string directory;      ///< `copies-dir` in [replication]
 
-  /// Returns the directory for the copies that must not reach a disk.
-  [[nodiscard]] std::string in_memory() const;
+  /// Returns the directory for store::confirm_copy().
+  [[nodiscard]] std::string run_directory() const;
   [[nodiscard]] std::string service_socket() const;
-  [[nodiscard]] std::string copy(const std::string& host, bool is_in_memory) const;
+  [[nodiscard]] std::string copy(const std::string& host) const;
   /// Returns the directory of the existing copy of `host`, or "".
   [[nodiscard]] std::string find(const std::string& host) const;
   /// Returns the hosts that have a directory here, sorted.

@@ -47,6 +47,9 @@ CopyService::CopyService(const Options& options, const config::Config& config)
              .policy = rejected("the pool's members are unknown, because etcd is unavailable",
                                 "see 'vxs pool status'")},
       copies_(options.name, paths_, std::bind_front(&CopyService::open, this)) {
+  // 0.4.0 kept some copies in memory, where no redaction would reach them now.
+  const client::CopyPaths obsolete{paths_.daemon_socket, paths_.run_directory()};
+  for (const std::string& host : obsolete.hosts()) (void)delete_copy(obsolete.copy(host));
   for (const Task task : {&CopyService::read_policy, &CopyService::survey_holders,
                           &CopyService::plan_copies, &CopyService::answer_queries}) {
     threads_.emplace_back([this, number = threads_.size(), task] { repeat(number, task); });
@@ -189,24 +192,21 @@ Result<void> CopyService::plan_copies() {
   const std::string ha_history = options_.ha_state_dir + "/history.git";
   CopyPlan plan{.policy = get(&State::policy),
                 .survey = get(&State::survey),
-                .on_disk = measure_copies(paths_, false, config, ha_history),
-                .in_memory = measure_copies(paths_, true, config, ha_history),
-                .avoids_disk = config.history_storage == config::HistoryStorage::kMemory};
-  CopySpace& disk = plan.on_disk;
+                .space = measure_copies(paths_, config, ha_history)};
   const std::optional<std::uint64_t> etcd_growth = get(&State::etcd_growth);
   if (!etcd_growth && plan.policy && !plan.policy->holders.empty()) return {};
-  disk.reserved_bytes += etcd_growth.value_or(0);
+  plan.space.reserved_bytes += etcd_growth.value_or(0);
   if (plan.policy && plan.policy->is_holder(options_.name)) {
     for (const auto& [host, copy] : copies_.inventory()) {
       if (copy.offer.sharing == Sharing::kShared && plan.policy->members.contains(host))
-        disk.copies.try_emplace(host);
+        plan.space.copies.try_emplace(host);
     }
   }
   if (plan.policy && !plan.policy->holders.empty())
-    (void)process::make_directory(paths_.in_memory(), process::kStateDirectoryMode);
+    (void)process::make_directory(paths_.run_directory(), process::kStateDirectoryMode);
   copies_.set_plan(std::move(plan));
   set(&State::local_hosts, paths_.hosts());
-  for (const std::string& host : hosts_with_generation(paths_.on_disk)) copies_.add(host);
+  for (const std::string& host : hosts_with_generation(paths_.directory)) copies_.add(host);
   for (const std::string& host : get(&State::local_hosts)) copies_.add(host);
   return {};
 }
@@ -251,22 +251,21 @@ Result<Upstream> CopyService::serve(std::string_view request) {
   if (is_busy) return rejected(options_.name + " is serving too many other fetches", "try again");
   if (verb == kSearchRequest) return search_copies(std::string(request)).and_then(text_reply);
   if (verb != kFetchRequest && verb != kViewRequest) return invalid("unknown request");
-  Upstream worker = VXS_TRY(serve_fetch(std::string(request), verb == kViewRequest));
+  Upstream worker = VXS_TRY(serve_fetch(std::string(request)));
   worker.carrier = std::make_shared<std::array<std::shared_ptr<void>, 2>>(
       std::array{std::move(slot), std::move(worker.carrier)});
   return worker;
 }
 
-Result<Upstream> CopyService::serve_fetch(const std::string& host, bool is_for_memory) {
+Result<Upstream> CopyService::serve_fetch(const std::string& host) {
   if (host == options_.name) {
     const auto [offer, repository] = own_.describe(get(&State::config));
-    if (offer.state.stamp.empty() || (offer.sharing == Sharing::kInMemory && !is_for_memory))
-      return rejected(host + " no longer offers its history");
+    if (offer.state.stamp.empty()) return rejected(host + " no longer offers its history");
     return serve_repository(repository, offer.state);
   }
   if (!copies_.inventory()[host].exists()) return not_found(options_.name + " has no such copy");
-  const SourceState state = VXS_TRY(copy_state(paths_.copy(host, false), paths_.in_memory()));
-  return serve_repository(paths_.copy(host, false), state);
+  const SourceState state = VXS_TRY(copy_state(paths_.copy(host), paths_.run_directory()));
+  return serve_repository(paths_.copy(host), state);
 }
 
 Result<std::string> CopyService::search_copies(const std::string& vm) {
@@ -274,11 +273,10 @@ Result<std::string> CopyService::search_copies(const std::string& vm) {
   const Clock::time_point deadline = Clock::now() + std::chrono::seconds(3);
   std::string hosts;
   for (const auto& [host, copy] : copies_.inventory()) {
-    if (copy.offer.sharing == Sharing::kInMemory || !copy.is_complete || copy.is_stale ||
-        !copy.error.empty() || Clock::now() > deadline)
+    if (!copy.is_complete || copy.is_stale || !copy.error.empty() || Clock::now() > deadline)
       continue;
-    const auto lines = run_worker(CopyWorker::search(paths_.copy(host, false), vm),
-                                  stop_.get_token(), std::chrono::seconds(1));
+    const auto lines = run_worker(CopyWorker::search(paths_.copy(host), vm), stop_.get_token(),
+                                  std::chrono::seconds(1));
     if (lines && std::ranges::count(*lines, "absent") != 0) hosts += host + '\n';
   }
   return hosts;

@@ -73,7 +73,7 @@ class CopyService {
   Result<Upstream> open(const Member& peer, const std::string& request,
                         const std::stop_token& stop) const;
   Result<Upstream> serve(std::string_view request);
-  Result<Upstream> serve_fetch(const std::string& host, bool is_for_memory);
+  Result<Upstream> serve_fetch(const std::string& host);
   Result<std::string> search_copies(const std::string& vm);
   Result<std::string> answer(client::CopyPacket request, const std::string& argument,
                              const QueryProgress& progress);

@@ -80,10 +80,6 @@ Result<SourceState> history_state(const std::string& repository, std::int64_t ag
   return SourceState{fmt::format("{:016x}", hash), age_us, max_age_seconds};
 }
 
-bool has_redactions(const std::string& repository) {
-  return ::access((repository + "/vxenstored/redact-rules").c_str(), F_OK) == 0;
-}
-
 Result<SourceState> copy_state(const std::string& repository, const std::string& run_directory) {
   const auto record = store::read_copy_record(repository, run_directory);
   if (!record) return not_found("cannot find a copy in " + repository);

@@ -57,8 +57,6 @@ class HistoryAgeMeter {
 /// Describes a history that a daemon writes, with a few calls of lstat(). Error: kNotFound.
 [[nodiscard]] Result<SourceState> history_state(const std::string& repository, std::int64_t age_us,
                                                 std::int64_t max_age_seconds);
-/// Returns true if `vxs redact` has run on a history.
-[[nodiscard]] bool has_redactions(const std::string& repository);
 /// Describes a copy, or one of its earlier copies. Error: kNotFound.
 [[nodiscard]] Result<SourceState> copy_state(const std::string& repository,
                                              const std::string& run_directory);

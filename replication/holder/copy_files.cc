@@ -67,11 +67,10 @@ Result<void> delete_copy(const std::string& repository) {
   return {};
 }
 
-CopyEntry describe_copy(const client::CopyPaths& paths, const std::string& host,
-                        bool is_in_memory) {
-  const std::string repository = paths.copy(host, is_in_memory);
+CopyEntry describe_copy(const client::CopyPaths& paths, const std::string& host) {
+  const std::string repository = paths.copy(host);
   const auto record = store::read_copy_record(repository).value_or(store::CopyRecord());
-  return {.offer = {.state = copy_state(repository, paths.in_memory()).value_or(SourceState())},
+  return {.offer = {.state = copy_state(repository, paths.run_directory()).value_or(SourceState())},
           .seq = record.seq,
           .bytes = record.bytes,
           .earlier = store::earlier_copies(repository).size(),
@@ -104,19 +103,18 @@ std::vector<std::string> hosts_with_generation(const std::string& directory) {
   return hosts;
 }
 
-CopySpace measure_copies(const client::CopyPaths& paths, bool is_in_memory,
-                         const config::Config& config, const std::string& ha_history) {
+CopySpace measure_copies(const client::CopyPaths& paths, const config::Config& config,
+                         const std::string& ha_history) {
   CopySpace space;
   for (const std::string& host : paths.hosts()) {
-    if (const auto record = store::read_copy_record(paths.copy(host, is_in_memory)))
+    if (const auto record = store::read_copy_record(paths.copy(host)))
       space.copies[host] = {record->bytes, record->wanted_bytes};
   }
-  const std::string directory = is_in_memory ? paths.in_memory() : paths.on_disk;
-  const DiskSpace disk = make_posix_env()->space(config::nearest_existing_path(directory));
-  space.limit = config::history_max_bytes(config.copies_max_size, is_in_memory, disk);
+  const DiskSpace disk = make_posix_env()->space(config::nearest_existing_path(paths.directory));
+  space.limit = config::history_max_bytes(config.copies_max_size, /*in_memory=*/false, disk);
   space.free_bytes = disk.free;
   space.reserved_bytes = config.keep_free.bytes(disk);
-  const dev_t file_system = file_system_of(directory);
+  const dev_t file_system = file_system_of(paths.directory);
   if (file_system_of(config.journal_dir) == file_system)
     space.reserved_bytes += config.journal_max_bytes;
   for (const std::string& history : {config.history_dir(), ha_history}) {

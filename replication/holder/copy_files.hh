@@ -16,8 +16,7 @@ namespace vxs::replication {
 [[nodiscard]] Result<void> delete_copy(const std::string& repository);
 
 /// Returns the fields that the copy itself records.
-[[nodiscard]] CopyEntry describe_copy(const client::CopyPaths& paths, const std::string& host,
-                                      bool is_in_memory);
+[[nodiscard]] CopyEntry describe_copy(const client::CopyPaths& paths, const std::string& host);
 
 /// The generation is saved beside the copy, and outlasts it. It is initially 0.
 [[nodiscard]] Result<CopyGeneration> read_generation(const std::string& repository);
@@ -25,9 +24,9 @@ namespace vxs::replication {
                                             CopyGeneration generation);
 [[nodiscard]] std::vector<std::string> hosts_with_generation(const std::string& directory);
 
-/// Measures the copies on disk or in memory. Reserves the space that this machine's own histories
+/// Measures the copies. Reserves the space that this machine's own histories
 /// and its journal may still need, but nothing for etcd.
-[[nodiscard]] CopySpace measure_copies(const client::CopyPaths& paths, bool is_in_memory,
-                                       const config::Config& config, const std::string& ha_history);
+[[nodiscard]] CopySpace measure_copies(const client::CopyPaths& paths, const config::Config& config,
+                                       const std::string& ha_history);
 
 }  // namespace vxs::replication

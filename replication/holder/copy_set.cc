@@ -63,15 +63,11 @@ void CopySet::follow(const std::string& host, Copy& copy, const std::stop_token&
                             result.error().kind != Error::Kind::kNotFound;
     if (!std::exchange(has_logged_failure, is_failing) && is_failing)
       spdlog::warn("cannot update the copy of {}: {}", host, result.error().text());
-    const bool is_in_use = used_at && start < *used_at + HostFollower::kUnusedInMemory;
-    // The copy on disk of a host that has switched to memory lacks the recent changes.
-    const bool is_usable =
-        entry.seq != 0 && (entry.offer.sharing != Sharing::kInMemory || follower.is_in_memory());
-    copy.is_ready = (is_usable || (is_in_use && !copy.is_awaited)) &&
+    const bool is_in_use = used_at && start < *used_at + HostFollower::kInUseFor;
+    copy.is_ready = (entry.seq != 0 || (is_in_use && !copy.is_awaited)) &&
                     (!follower.has_more() || (copy.is_ready && copy.entry.seq != 0));
     copy.entry = std::move(entry);
     copy.result = std::move(result);
-    copy.is_in_memory = follower.is_in_memory();
     copy.changed.notify_all();
     if (follower.has_more()) continue;
     copy.changed.wait_until(lock, stop, start + kCopyPollInterval, [&] { return copy.is_awaited; });
@@ -85,8 +81,6 @@ Inventory CopySet::inventory() const {
   for (const auto& [host, copy] : copies_) {
     if (host == context_.name) continue;
     CopyEntry& entry = inventory[host] = copy.entry;
-    if (copy.is_in_memory)
-      entry = {.offer = {.sharing = entry.offer.sharing}, .generation = entry.generation};
     entry.advance(time - copy.updated_at);
     const std::chrono::microseconds age(entry.offer.state.age_us);
     const bool is_old = (age.count() < 0 || age > kStaleAge) && time > copy.added_at + kStaleAge;

@@ -29,7 +29,6 @@ class CopySet {
   /// Starts a follower for `host`, unless it has one, is this machine or is not a valid name.
   void add(const std::string& host);
 
-  /// Omits the contents of the copies in memory, which are not passed on.
   [[nodiscard]] Inventory inventory() const;
   /// Records a query. Waits for the first complete fetch, unless the host is already being
   /// followed. Calls `progress` every second, and gives up if that returns false.
@@ -43,7 +42,6 @@ class CopySet {
     const Clock::time_point added_at = Clock::now();
     Clock::time_point updated_at = added_at, succeeded_at = added_at;
     std::optional<Clock::time_point> used_at{};
-    bool is_in_memory = false;
     bool is_awaited = false;  ///< a query needs the next round
     bool is_ready = false;    ///< a query need not wait
     std::condition_variable_any changed{};

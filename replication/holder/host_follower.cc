@@ -40,17 +40,15 @@ Result<void> HostFollower::run_round(const CopyPlan& plan,
   has_more_ = false;
   const bool is_holder = must_hold(plan, context_.name, host_);
   const Clock::duration unused = Clock::now() - used_at.value_or(started_at_);
-  const bool is_in_use = used_at && unused < kUnusedInMemory;
-  is_in_memory_ = has_directory(true) || (plan.avoids_disk && !is_holder && !has_directory(false));
+  const bool is_in_use = used_at && unused < kInUseFor;
   VXS_TRY(apply_deletions(plan));
   VXS_TRY(delete_unused(plan, unused));
-  if (!is_holder && !is_in_use && !has_directory(is_in_memory_)) return {};
+  if (!is_holder && !is_in_use && !has_directory()) return {};
 
-  Result<void> result = follow_host(plan, is_in_use || has_directory(true));
-  if (!result && plan.policy && sharing_ != Sharing::kOptedOut &&
-      !(sharing_ == Sharing::kInMemory && is_in_memory_)) {
+  Result<void> result = follow_host(plan);
+  if (!result && plan.policy && sharing_ != Sharing::kOptedOut) {
     std::optional<CopySurvey> fresh;
-    if (is_in_use && !has_directory(is_in_memory_) && unused < kCopyPollInterval) {
+    if (is_in_use && !has_directory() && unused < kCopyPollInterval) {
       fresh = survey_copies(*plan.policy, context_.open, stop_, {host_});
     }
     const Result<void> fetched = follow_holders(plan, fresh ? *fresh : plan.survey);
@@ -58,10 +56,9 @@ Result<void> HostFollower::run_round(const CopyPlan& plan,
       result = fetched;
   }
   const bool has_lost_host = std::exchange(was_following_, result.has_value()) && !result;
-  for (const bool is_in_memory : {false, true}) {
-    if (describe_copy(context_.paths, host_, is_in_memory).bytes == 0) continue;
-    const CopyOptions copy = options(plan, is_in_memory);
-    if (!has_lost_host && (Clock::now() < next_maintenance_ || !needs_maintenance(copy))) continue;
+  if (entry().bytes == 0) return result;
+  const CopyOptions copy = options(plan);
+  if (has_lost_host || (Clock::now() >= next_maintenance_ && needs_maintenance(copy))) {
     const auto maintained =
         context_.slots.run(stop_, [&] { return run(CopyWorker::maintain(copy)); });
     // Limits the cost of a copy that cannot be repaired or shrunk.
@@ -72,30 +69,26 @@ Result<void> HostFollower::run_round(const CopyPlan& plan,
 }
 
 CopyEntry HostFollower::entry() const {
-  CopyEntry entry = describe_copy(context_.paths, host_, is_in_memory_);
+  CopyEntry entry = describe_copy(context_.paths, host_);
   entry.offer.sharing = sharing_;
   entry.generation = generation_;
   return entry;
 }
 
-CopyOptions HostFollower::options(const CopyPlan& plan, bool is_in_memory) const {
-  const Allowance allowance = (is_in_memory ? plan.in_memory : plan.on_disk).allowance(host_);
-  return {.repository = context_.paths.copy(host_, is_in_memory),
-          .run_directory = context_.paths.in_memory(),
+CopyOptions HostFollower::options(const CopyPlan& plan) const {
+  const Allowance allowance = plan.space.allowance(host_);
+  return {.repository = repository_,
+          .run_directory = context_.paths.run_directory(),
           .host = host_,
           .max_bytes = std::max<std::uint64_t>(allowance.bytes, 1),
           .is_frozen = allowance.is_frozen};
 }
 
-bool HostFollower::has_directory(bool is_in_memory) const {
-  return ::access(context_.paths.copy(host_, is_in_memory).c_str(), F_OK) == 0;
-}
+bool HostFollower::has_directory() const { return ::access(repository_.c_str(), F_OK) == 0; }
 
 Result<void> HostFollower::apply_deletions(const CopyPlan& plan) {
-  for (const bool is_in_memory : {false, true}) {
-    const CopyGeneration saved = VXS_TRY(read_generation(context_.paths.copy(host_, is_in_memory)));
-    generation_ = std::max(generation_, saved);
-  }
+  const CopyGeneration saved = VXS_TRY(read_generation(repository_));
+  generation_ = std::max(generation_, saved);
   if (plan.policy && plan.policy->generations.contains(host_))
     VXS_TRY(delete_older_than(plan.policy->generations.at(host_)));
   for (const auto& [holder, copy] : copies_elsewhere(plan.survey, host_, context_.name))
@@ -105,29 +98,25 @@ Result<void> HostFollower::apply_deletions(const CopyPlan& plan) {
 
 Result<void> HostFollower::delete_older_than(CopyGeneration generation) {
   if (generation <= generation_) return {};
-  const bool was_on_disk = has_directory(false);
-  for (const bool is_in_memory : {false, true}) {
-    if (has_directory(is_in_memory)) spdlog::info("deleting the copy of {}", host_);
-    VXS_TRY(delete_copy(context_.paths.copy(host_, is_in_memory)));
-  }
-  VXS_TRY(write_generation(context_.paths.copy(host_, is_in_memory_ && !was_on_disk), generation));
+  if (has_directory()) spdlog::info("deleting the copy of {}", host_);
+  VXS_TRY(delete_copy(repository_));
+  VXS_TRY(write_generation(repository_, generation));
   generation_ = generation;
   return {};
 }
 
 Result<void> HostFollower::delete_unused(const CopyPlan& plan, Clock::duration unused) {
-  if (unused >= kUnusedInMemory) VXS_TRY(delete_copy(context_.paths.copy(host_, true)));
-  if (unused < kUnusedOnDisk || !plan.policy || must_hold(plan, context_.name, host_)) return {};
+  if (unused < kKeptFor || !plan.policy || must_hold(plan, context_.name, host_)) return {};
   // This may be a former holder, with the last copy of a dead host.
   for (const auto& [holder, copy] : copies_elsewhere(plan.survey, host_, context_.name)) {
     if (copy.is_complete && copy.earlier >= entry().earlier &&
         (!copy.is_stale || copy.seq >= entry().seq))
-      return delete_copy(context_.paths.copy(host_, false));
+      return delete_copy(repository_);
   }
   return {};
 }
 
-Result<void> HostFollower::follow_host(const CopyPlan& plan, bool is_in_use) {
+Result<void> HostFollower::follow_host(const CopyPlan& plan) {
   if (!plan.policy) return tl::unexpected(plan.policy.error());
   if (plan.policy->holders.empty()) return no_holders_error();
   if (!plan.policy->members.contains(host_))
@@ -137,29 +126,19 @@ Result<void> HostFollower::follow_host(const CopyPlan& plan, bool is_in_use) {
       VXS_TRY(read_text_reply(context_.open(member, std::string(kOfferRequest), stop_))
                   .and_then(parse_offer));
   sharing_ = offer.sharing;
-  const bool is_holder = must_hold(plan, context_.name, host_);
-  if ((sharing_ == Sharing::kOptedOut || offer.is_redacted) &&
-      (has_directory(false) || (is_holder && generation_ == 0))) {
-    // The new generation reaches the holders that are away, even if the host dies first.
-    VXS_TRY(is_holder ? delete_older_than(generation_ + 1)
-                      : delete_copy(context_.paths.copy(host_, false)));
-  }
-  // Like the host, a holder keeps the history from before a switch to memory. Another holder may
-  // have seen more of its changes and redactions.
-  if (sharing_ == Sharing::kInMemory && !is_in_use) return follow_holders(plan, plan.survey);
-  is_in_memory_ =
-      sharing_ == Sharing::kInMemory || (plan.avoids_disk && !is_holder && !has_directory(false));
-  if (!is_in_memory_ || sharing_ == Sharing::kOptedOut)
-    VXS_TRY(delete_copy(context_.paths.copy(host_, true)));
   if (sharing_ == Sharing::kOptedOut) {
-    return rejected(host_ + " does not share its history",
-                    "run the command on that host, or set share-history = true there");
+    // The new generation reaches the holders that are away, even if the host dies first.
+    if (must_hold(plan, context_.name, host_) && (has_directory() || generation_ == 0))
+      VXS_TRY(delete_older_than(generation_ + 1));
+    VXS_TRY(delete_copy(repository_));
+    return rejected(
+        host_ + " does not share its history",
+        "run the command on that host. Sharing needs share-history = true and a history on disk");
   }
   if (offer.state.stamp.empty())
     return not_found(host_ + " has no history", "run 'vxs status' on that host");
-  if (is_in_memory_ && !is_in_use) return {};
   VXS_TRY(fetch(plan, member, offer.state));
-  if (sharing_ != Sharing::kInMemory) fetch_earlier(plan);
+  fetch_earlier(plan);
   return {};
 }
 
@@ -190,20 +169,19 @@ Result<void> HostFollower::follow_holders(const CopyPlan& plan, const CopySurvey
 
 Result<void> HostFollower::fetch(const CopyPlan& plan, const Member& peer,
                                  const SourceState& state) {
-  const CopyOptions copy = options(plan, is_in_memory_);
+  const CopyOptions copy = options(plan);
   if (!check_copy(copy, state)) return {};
   if (copy.max_bytes == 1) {
     return rejected(
         fmt::format("{} has no space for {}: it reserves {} for etcd and its own data",
-                    context_.name, copy.repository,
-                    format_size((is_in_memory_ ? plan.in_memory : plan.on_disk).reserved_bytes)),
+                    context_.name, copy.repository, format_size(plan.space.reserved_bytes)),
         "free some space, or change copies-dir or copies-max-size");
   }
   if (const auto last = failures_.find(peer.name);
       last != failures_.end() && Clock::now() < last->second.retry_at) {
     return tl::unexpected(last->second.error);
   }
-  if (!has_directory(is_in_memory_)) earlier_seen_.clear();
+  if (!has_directory()) earlier_seen_.clear();
   VXS_TRY(create_copy(copy.repository));
   if (VXS_TRY(read_generation(copy.repository)) != generation_)
     VXS_TRY(write_generation(copy.repository, generation_));
@@ -211,7 +189,7 @@ Result<void> HostFollower::fetch(const CopyPlan& plan, const Member& peer,
   Clock::time_point start;
   Result<void> result = context_.slots.run(stop_, [&]() -> Result<void> {
     start = Clock::now();
-    const auto request = fmt::format("{} {}", is_in_memory_ ? kViewRequest : kFetchRequest, host_);
+    const auto request = fmt::format("{} {}", kFetchRequest, host_);
     Upstream tunnel = VXS_TRY(context_.open(peer, request, stop_));
     return run(CopyWorker::follow(copy, std::move(tunnel.socket)));
   });

@@ -24,16 +24,17 @@ struct CopyPlan {
   /// An error until etcd has been read. It may be newer than the survey's.
   Result<CopyPolicy> policy;
   CopySurvey survey{};
-  CopySpace on_disk{}, in_memory{};
-  bool avoids_disk = false;  ///< this machine's own history is in memory
+  CopySpace space{};
 };
 
 /// Not thread-safe.
 class HostFollower {
  public:
   using Clock = std::chrono::steady_clock;
-  /// How long a copy that was fetched on demand outlasts its last use.
-  static constexpr std::chrono::minutes kUnusedInMemory{10}, kUnusedOnDisk{24 * 60};
+  /// How long after a query this machine keeps trying to create a copy on demand.
+  static constexpr std::chrono::minutes kInUseFor{10};
+  /// How long such a copy outlasts its last use.
+  static constexpr std::chrono::hours kKeptFor{24};
 
   /// `context` must outlive this object.
   HostFollower(FollowerContext& context, std::string host, std::stop_token stop)
@@ -46,17 +47,16 @@ class HostFollower {
 
   /// Describes the copy, except for `is_stale` and `error`.
   [[nodiscard]] CopyEntry entry() const;
-  [[nodiscard]] bool is_in_memory() const { return is_in_memory_; }
   /// Returns whether the last round made progress, but left older changes for the next one.
   [[nodiscard]] bool has_more() const { return has_more_; }
 
  private:
-  [[nodiscard]] CopyOptions options(const CopyPlan& plan, bool is_in_memory) const;
-  [[nodiscard]] bool has_directory(bool is_in_memory) const;
+  [[nodiscard]] CopyOptions options(const CopyPlan& plan) const;
+  [[nodiscard]] bool has_directory() const;
   [[nodiscard]] Result<void> apply_deletions(const CopyPlan& plan);
   [[nodiscard]] Result<void> delete_older_than(CopyGeneration generation);
   [[nodiscard]] Result<void> delete_unused(const CopyPlan& plan, Clock::duration unused);
-  [[nodiscard]] Result<void> follow_host(const CopyPlan& plan, bool is_in_use);
+  [[nodiscard]] Result<void> follow_host(const CopyPlan& plan);
   [[nodiscard]] Result<void> follow_holders(const CopyPlan& plan, const CopySurvey& survey);
   [[nodiscard]] Result<void> fetch(const CopyPlan& plan, const Member& peer,
                                    const SourceState& state);
@@ -65,11 +65,12 @@ class HostFollower {
 
   FollowerContext& context_;
   const std::string host_;
+  const std::string repository_ = context_.paths.copy(host_);
   const std::stop_token stop_;
   const Clock::time_point started_at_ = Clock::now();
   Sharing sharing_ = Sharing::kShared;
   CopyGeneration generation_ = 0;
-  bool is_in_memory_ = false, has_more_ = false, was_following_ = false;
+  bool has_more_ = false, was_following_ = false;
   std::map<std::string, std::size_t> earlier_seen_;  ///< CopyEntry::earlier of each holder
   Clock::time_point next_maintenance_{};
   struct Failure {

@@ -11,8 +11,7 @@
 namespace vxs::replication {
 namespace {
 
-constexpr std::array<std::string_view, 4> kSharingNames{"shared", "in-memory", "opted-out",
-                                                        "not-recorded"};
+constexpr std::array<std::string_view, 3> kSharingNames{"shared", "opted-out", "not-recorded"};
 constexpr std::size_t kMaxStampBytes = 128, kMaxCopyErrorBytes = 400;
 /// Keeps the arithmetic on a peer's numbers from overflowing.
 constexpr std::int64_t kMaxPeerNumber = std::int64_t{1} << 52;
@@ -24,23 +23,24 @@ std::string_view sharing_name(Sharing sharing) {
 }
 
 std::string format_offer(const Offer& offer) {
-  return fmt::format("sharing={} stamp={} age-us={} redacted={:d}", sharing_name(offer.sharing),
+  // 0.4.0 requires the last field.
+  return fmt::format("sharing={} stamp={} age-us={} redacted=0", sharing_name(offer.sharing),
                      offer.state.stamp.empty() ? "-" : offer.state.stamp,
-                     std::min(offer.state.age_us, kMaxPeerNumber), offer.is_redacted);
+                     std::min(offer.state.age_us, kMaxPeerNumber));
 }
 
 Result<Offer> parse_offer(std::string_view text) {
   FieldReader fields(text);
-  const auto* const sharing = std::ranges::find(kSharingNames, fields.word("sharing"));
+  std::string name = fields.word("sharing");
+  if (name == "in-memory") name = sharing_name(Sharing::kOptedOut);  // from 0.4.0
+  const auto* const sharing = std::ranges::find(kSharingNames, name);
   SourceState state{.stamp = fields.word("stamp"), .age_us = fields.number<std::int64_t>("age-us")};
-  const bool is_redacted = fields.number<int>("redacted") != 0;
   if (!fields.is_valid() || sharing == kSharingNames.end() || state.stamp.size() > kMaxStampBytes ||
       state.age_us > kMaxPeerNumber) {
     return damaged("the description of the history is malformed");
   }
   if (state.stamp == "-") state.stamp.clear();
-  return Offer{static_cast<Sharing>(sharing - kSharingNames.begin()), std::move(state),
-               is_redacted};
+  return Offer{static_cast<Sharing>(sharing - kSharingNames.begin()), std::move(state)};
 }
 
 void CopyEntry::advance(std::chrono::nanoseconds elapsed) {

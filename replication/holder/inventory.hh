@@ -14,9 +14,9 @@ namespace vxs::replication {
 
 inline constexpr std::string_view kOfferRequest = "offer";  ///< replies with an Offer
 inline constexpr std::string_view kListRequest = "list";    ///< replies with an Inventory
-/// Serves the history of the named host, unless that is in memory.
+/// Serves the history of the named host.
 inline constexpr std::string_view kFetchRequest = "fetch";
-/// The same for a follower that writes only to memory, so without that exception.
+/// The same, as sent by a 0.4.0 member whose own history is in memory.
 inline constexpr std::string_view kViewRequest = "view";
 /// Replies with the hosts whose current copy lacks the named VM, one per line.
 inline constexpr std::string_view kSearchRequest = "search";
@@ -25,8 +25,7 @@ inline constexpr std::string_view kMachinesRequest = "machines";
 
 enum class Sharing : std::uint8_t {
   kShared,
-  kInMemory,     ///< it may be copied only to memory
-  kOptedOut,     ///< share-history = false
+  kOptedOut,     ///< share-history = false, or the history is in memory
   kNotRecorded,  ///< the history is disabled, or the host runs another daemon
 };
 [[nodiscard]] std::string_view sharing_name(Sharing sharing);
@@ -35,8 +34,6 @@ enum class Sharing : std::uint8_t {
 struct Offer {
   Sharing sharing = Sharing::kShared;
   SourceState state{};  ///< without a stamp if there is nothing to fetch
-  /// A history in memory has been redacted. That has not scanned the copies from before the switch.
-  bool is_redacted = false;
 };
 [[nodiscard]] std::string format_offer(const Offer& offer);
 [[nodiscard]] Result<Offer> parse_offer(std::string_view text);

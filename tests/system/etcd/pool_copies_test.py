@@ -23,10 +23,6 @@ def copy_of(host, holder):
     return holder.copies / f"{host.name}.git"
 
 
-def memory_copy_of(host, reader):
-    return reader.run_dir / f".vxenstored/copies/{host.name}.git"
-
-
 def has_value(repository, value):
     return value in git(repository, "log", "-n", 20, "main")
 
@@ -298,25 +294,22 @@ class Copies(unittest.TestCase):
             note(a, "on-disk", holder)
             a.settings["storage"] = "memory"
             a.start()
-            note(a, "until-the-reboot", holder)
+            wait_for_state(a, holder, "opted_out")
+            self.assertFalse(copy_of(a, holder).exists())
             a.shut_down()
             a.boot()
-            for host in a, b:
-                note(host, "volatile")
-            wait_for_state(a, holder, "in_memory")
-            self.assertFalse(memory_copy_of(a, holder).exists())
+            note(a, "volatile")
+            wait_for_fetch(b, a)
             self.assertNotIn("host-a", query(holder, "sweb1"))
-            for host, reader in (a, holder), (a, b), (b, a):
-                wait_for_fetch(host, reader)
-                self.assertTrue(memory_copy_of(host, reader).exists())
-                wait_until(lambda: has_value(memory_copy_of(host, reader), "volatile"), "the copy is current")
-                self.assertEqual(copy_of(host, reader).exists(), reader is holder)
             self.assertEqual(problems(b), "")
-            self.assertTrue(has_value(copy_of(a, holder), "on-disk"))
-            self.assertEqual(list(copy_of(a, holder).glob("vxenstored/earlier/*")), [])
-            self.assertFalse(stores(copy_of(a, holder), "volatile"))
-            self.assertIn("before the switch to memory will be deleted", a.vxs("redact", "--yes", "/note").stdout)
-            wait_until(lambda: not copy_of(a, holder).exists(), "the copy on disk is deleted")
+
+            left_by_previous_release = a.run_dir / ".vxenstored/copies/host-b.git"
+            left_by_previous_release.mkdir()
+            a.settings["storage"] = "disk"  # from the next boot
+            a.start()
+            wait_until(lambda: "does not share its history" in query(b, "fhost-a"), "the fetch is refused")
+            for path in copy_of(a, b), copy_of(a, holder), left_by_previous_release:
+                self.assertFalse(path.exists(), path)
 
     def test_faults(self):
         with pool_with_holders(4) as (pool, good, no_git, no_space, no_directory):

@@ -64,10 +64,8 @@ TEST(CopyAllowance, CopiesSettleWithinTheLimitAndTheReserve) {
 TEST(CopyOnDemand, ExpiresOnlyIfAHolderHasEverything) {
   const support::TempDir dir;
   FollowerContext context{"reader", {dir.path() + "/socket", dir.path() + "/copies"}, {}};
-  const std::string copy = context.paths.copy("dead", false);
-  const std::string in_memory = context.paths.copy("dead", true);
+  const std::string copy = context.paths.copy("dead");
   std::filesystem::create_directories(copy + "/vxenstored/earlier/1");
-  std::filesystem::create_directories(in_memory);
   const CopyPolicy policy{.holders = {{.name = "holder", .address = {}}}};
   const auto survives = [&](std::chrono::minutes unused, const CopyEntry& held) {
     CopyPlan plan{.policy = policy, .survey = {.policy = policy}};
@@ -76,13 +74,10 @@ TEST(CopyOnDemand, ExpiresOnlyIfAHolderHasEverything) {
     return std::filesystem::exists(copy);
   };
   const CopyEntry everything{.earlier = 1, .is_complete = true};
-  EXPECT_TRUE(survives(HostFollower::kUnusedInMemory / 2, everything));
-  EXPECT_TRUE(std::filesystem::exists(in_memory));
-  EXPECT_TRUE(survives(HostFollower::kUnusedInMemory, everything));
-  EXPECT_FALSE(std::filesystem::exists(in_memory));
-  EXPECT_TRUE(survives(HostFollower::kUnusedOnDisk, {.earlier = 1}));
-  EXPECT_TRUE(survives(HostFollower::kUnusedOnDisk, {.is_complete = true}));
-  EXPECT_FALSE(survives(HostFollower::kUnusedOnDisk, everything));
+  EXPECT_TRUE(survives(HostFollower::kKeptFor / 2, everything));
+  EXPECT_TRUE(survives(HostFollower::kKeptFor, {.earlier = 1}));
+  EXPECT_TRUE(survives(HostFollower::kKeptFor, {.is_complete = true}));
+  EXPECT_FALSE(survives(HostFollower::kKeptFor, everything));
 }
 
 TEST(CopyFiles, OnlyAMissingGenerationCountsAsZero) {
@@ -94,6 +89,11 @@ TEST(CopyFiles, OnlyAMissingGenerationCountsAsZero) {
   EXPECT_EQ(std::filesystem::status(path).permissions(), std::filesystem::perms{0644});
   std::filesystem::resize_file(path, 0);
   EXPECT_FALSE(read_generation(repository));
+}
+
+TEST(CopyInventory, ExchangesOffersWithThePreviousRelease) {
+  const Offer offer = parse_offer("sharing=in-memory stamp=a1 age-us=5 redacted=1").value();
+  EXPECT_EQ(format_offer(offer), "sharing=opted-out stamp=a1 age-us=5 redacted=0");
 }
 
 TEST(CopyInventory, RejectsHostileEntries) {

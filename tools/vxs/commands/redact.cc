@@ -202,11 +202,6 @@ class Redactor {
       out_.write(
           fmt::format("The history is in memory. Any {}/history.git.before-* is not scanned.\n",
                       location_.state_dir));
-      if (location_.is_in_pool) {
-        out_.write(
-            "The pool's copies from before the switch to memory will be deleted by each\n"
-            "holder that reaches this host before it reboots. Check 'vxs pool copies'.\n");
-      }
     }
     out_.write("Archives and clones keep any values that they have already received.\n");
     out_.flush();

@@ -61,7 +61,7 @@ Result<HistoryCopy> HistoryCopy::request(const client::CopyPaths& paths, const s
   });
   // The exit status must differ from that of a query without results.
   if (!found) return with_kind(Error::Kind::kIo, found.error());
-  HistoryCopy current = read(paths.in_memory(), name, *found);
+  HistoryCopy current = read(paths.run_directory(), name, *found);
   if (*number == 0) return current;
   const auto all = current.earlier(paths);
   if (*number <= all.size()) return all[*number - 1];
@@ -74,7 +74,7 @@ std::vector<HistoryCopy> HistoryCopy::earlier(const client::CopyPaths& paths) co
   std::vector<HistoryCopy> copies;
   for (const std::string& path : store::earlier_copies(directory))
     copies.push_back(
-        read(paths.in_memory(), fmt::format("{}~{}", host, copies.size() + 1), {path, ""}));
+        read(paths.run_directory(), fmt::format("{}~{}", host, copies.size() + 1), {path, ""}));
   return copies;
 }
 

@@ -241,7 +241,7 @@ class PoolSearcher {
           found ? kStillFetching : found.error().text();
       return;
     }
-    const HistoryCopy copy = HistoryCopy::read(paths_.in_memory(), host, *found);
+    const HistoryCopy copy = HistoryCopy::read(paths_.run_directory(), host, *found);
     if (host != own_name_) result_.copies.emplace(host, copy);
     if (host == own_name_ && !copy.record.is_complete && copy.earlier(paths_).empty())
       result_.unseen[own_earlier_name()] = kStillFetching;
