@@ -10,6 +10,7 @@ vxs_library(vxs_replication
     leader/bootstrap.cc
     leader/ha_keys.cc
     leader/history_reports.cc
+    leader/history_sharer.cc
     leader/journal_upload.cc
     leader/key_poller.cc
     leader/leader.cc

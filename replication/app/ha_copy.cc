@@ -76,20 +76,20 @@ Result<void> HaCopy::describe(HistoryReport& report, const std::stop_token& stop
   return {};
 }
 
-Result<bool> HaCopy::fetch(Tunnels& tunnels, const Member& source, const std::stop_token& stop) {
+Result<bool> HaCopy::fetch(const Member& source, const std::stop_token& stop) {
   const DiskSpace space =
       make_posix_env()->space(config::nearest_existing_path(options_.repository));
   // The earlier copies must not displace a part of the current one.
   options_.max_bytes = config_.history_max_bytes(space) * 2;
   const std::string reply =
-      VXS_TRY(read_text_reply(tunnels.open_history(source, kHaPollRequest, stop)));
+      VXS_TRY(read_text_reply(tunnels_->open_history(source, kHaPollRequest, stop)));
   std::string_view age = reply;
   const std::string stamp(consume_until(age, ' '));
   if (!check_copy(options_, {stamp, parse_integer<std::int64_t>(age).value_or(-1)})) return true;
   if (space.free < config_.keep_free.bytes(space))
     return io_error("low disk space on " + options_.repository + " (see keep-free in [history])",
                     ENOSPC);
-  Upstream tunnel = VXS_TRY(tunnels.open_history(source, kHaFetchRequest, stop));
+  Upstream tunnel = VXS_TRY(tunnels_->open_history(source, kHaFetchRequest, stop));
   VXS_TRY(run_and_log(CopyWorker::follow(options_, std::move(tunnel.socket)), stop));
   return store::read_copy_record(options_.repository).value_or(store::CopyRecord()).is_complete;
 }
@@ -98,7 +98,7 @@ bool HaCopy::has_earlier_copies() const {
   return !store::earlier_copies(options_.repository).empty();
 }
 
-Result<void> HaCopy::maintain(const client::RuleSet& rules, const std::stop_token& stop) const {
+Result<void> HaCopy::maintain(const client::RuleSet& rules, const std::stop_token& stop) {
   if (!history_state(options_.repository, 0, 0)) return {};
   CopyOptions options = options_;
   options.redact.assign(rules.begin(), rules.end());

@@ -1,5 +1,4 @@
-// Keeps this member's history of the HA store equal to the others'
-// (docs/explanation/replication.md, "The HA store's history").
+// Connects the HistorySharer to the HA store's daemon and to the main thread.
 #pragma once
 
 #include <memory>

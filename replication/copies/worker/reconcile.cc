@@ -45,7 +45,9 @@ class Reconciler {
         missing_(read_missing_periods(copy.files())) {}
 
   Result<Standing> run() {
-    VXS_TRY(check_policy());
+    if (!std::ranges::includes(manifest_.rules, policy_.required_rules))
+      return rejected("the source has not applied a redaction yet");
+    // 1. Compare each epoch with the source.
     rules_ = VXS_TRY(read_rules(copy_.files()));
     for (const Epoch& epoch : copy_.epochs()) {
       const Match match = VXS_TRY(compare(epoch));
@@ -53,6 +55,7 @@ class Reconciler {
       copy_.progress().sizes.try_emplace(epoch.number);
     }
     VXS_TRY(find_common_commits());
+    // 2. Decide which side prevails. The repository is unchanged until step 3.
     const bool is_related = has(Match::kShared) || has(Match::kAhead) || !rewound_.empty() ||
                             accounts_for(manifest_.missing, copy_.epochs()) ||
                             (manifest_.is_copy && accounts_for(missing_, manifest_.epochs));
@@ -62,9 +65,11 @@ class Reconciler {
     const bool is_behind =
         !is_decisive_ && (manifest_.head.seq < copy_.record().seq || manifest_.epochs.empty() ||
                           manifest_.epochs.back().number < newest_number(copy_.progress().sizes));
+    // 3. Remove the deleted epochs, and rewind or set aside the diverged ones.
     if (policy_.converges && would_lose_records()) VXS_TRY(copy_.keep_as_earlier());
     if (is_related) VXS_TRY(apply_deletions());
     if (has_conflict) VXS_TRY(resolve_conflict(is_related));
+    // 4. Adopt the source's rules and lists, and apply the rules to the earlier copies.
     VXS_TRY(take_lists());
     const auto lacks_rules = [this](const std::string& path) {
       RepositoryFiles earlier(copy_.files().env(), path, false);
@@ -72,6 +77,7 @@ class Reconciler {
     };
     if (has_conflict || std::ranges::any_of(earlier_copies(copy_.files().path()), lacks_rules))
       VXS_TRY(copy_.maintain_earlier());
+    // 5. Fetch nothing from a copy that lacks a redaction.
     if (!is_decisive_ && rules_ != manifest_.rules) return Standing::kUseless;
     return is_behind ? Standing::kBehind : Standing::kCurrent;
   }
@@ -80,12 +86,6 @@ class Reconciler {
   [[nodiscard]] bool has(Match match) const {
     return std::ranges::any_of(matches_,
                                [match](const auto& entry) { return entry.second == match; });
-  }
-
-  Result<void> check_policy() {
-    if (!std::ranges::includes(manifest_.rules, policy_.required_rules))
-      return rejected("the source has not applied a redaction yet");
-    return {};
   }
 
   /// Returns true if the source has a new gap or damage where the copy has records.

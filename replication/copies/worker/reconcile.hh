@@ -1,4 +1,10 @@
 // The first half of a fetch: removes everything from a copy that contradicts a manifest.
+//
+// Invariants:
+// - Only an original, or the more recent of two conflicting copies, can make a copy forget a
+//   deletion or a rule. Any other source only adds to them.
+// - Diverged commits are kept as an earlier copy, except as CopyOptions::converges describes.
+// - A new rule is recorded only after the epochs that the original has not scanned are redacted.
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,7 @@
 vxs_test(replication_integration_test
   SOURCES
     domain_monitor_test.cc
+    simulated_history.cc
     simulation.cc
     simulation_test.cc
   LINK vxs_replication vxs_test_env vxs_test_support

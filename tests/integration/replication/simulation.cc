@@ -17,6 +17,7 @@
 #include "replication/leader/leader.hh"
 #include "replication/leader/recovery.hh"
 #include "store/base/bytes.hh"
+#include "tests/integration/replication/simulated_history.hh"
 #include "tests/support/replication/fake_etcd.hh"
 #include "tests/support/replication/journal_builder.hh"
 #include "tests/support/store/fault_env.hh"
@@ -27,9 +28,10 @@ namespace {
 using namespace vxs::replication;
 using std::chrono::milliseconds;
 
-constexpr int kHosts = 3, kKeys = 2;
+constexpr int kHosts = kSimulatedHosts, kKeys = 2;
 constexpr Time kSimulatedTtl = milliseconds(1000), kCallTimeout = milliseconds(300);
-constexpr Time kFaultsEnd = milliseconds(3500);
+// The copies of the history must have settled after this long without requests.
+constexpr Time kSettlingTime = milliseconds(12'000);
 constexpr std::size_t kRecordsPerSegment = 8;
 
 enum class Scenario : std::uint8_t {
@@ -97,7 +99,7 @@ struct SimulatedHost {
   Time partitioned_until{}, hung_until{};
 };
 
-struct Simulator {
+struct Simulator final : SimulatedWorld {
   explicit Simulator(const FaultSchedule& initial_schedule)
       : schedule(initial_schedule), random(initial_schedule.seed) {}
 
@@ -108,21 +110,38 @@ struct Simulator {
   // Schedules an event on `host`. It is postponed while the host hangs, and cancelled if the
   // replicator is killed first.
   void schedule_on_host(SimulatedHost& host, Time when, std::function<void()> handler);
-  Time random_duration(std::int64_t from_ms, std::int64_t to_ms) {
+  Time random_duration(std::int64_t from_ms, std::int64_t to_ms) override {
     return Time(from_ms * 1000 +
                 static_cast<std::int64_t>(
                     random() % static_cast<std::uint64_t>((to_ms - from_ms) * 1000 + 1)));
   }
-  bool chance(unsigned percent) { return random() % 100 < percent; }
+  bool chance(unsigned percent) override { return random() % 100 < percent; }
   // Decides whether a message is lost or delayed. A leader must observe the reports without a long
   // interruption before it resigns, so that has a deadline only once the network is reliable.
   bool is_disturbed(unsigned percent) {
-    return chance(percent) && (scenario != Scenario::kFirewall || now < kFaultsEnd);
+    return chance(percent) && ((scenario != Scenario::kFirewall && !sharing) || has_faults());
   }
   Time local_time(const SimulatedHost& host) const {
     return host.clock_offset +
            Time(static_cast<std::int64_t>(static_cast<double>(now.count()) * host.clock_rate));
   }
+
+  bool has_faults() const override { return now < faults_end; }
+  Time clock(int host) const override {
+    return local_time(hosts.at(static_cast<std::size_t>(host)));
+  }
+  bool is_connected(int number) const override {
+    const SimulatedHost& host = hosts.at(static_cast<std::size_t>(number));
+    return now >= std::max(host.partitioned_until, host.hung_until);
+  }
+  Etcd* reach_etcd(int host) override {
+    return is_connected(host) && now >= etcd_unavailable_until && !is_disturbed(2) ? &etcd
+                                                                                   : nullptr;
+  }
+  void after(int host, Time delay, std::function<void()> handler) override {
+    schedule_on_host(hosts.at(static_cast<std::size_t>(host)), now + delay, std::move(handler));
+  }
+  void pass(Time duration) override;
 
   void start(SimulatedHost& host);
   void kill(SimulatedHost& host);
@@ -148,15 +167,18 @@ struct Simulator {
   void check_first_reply(const SimulatedDaemon& daemon);
   bool lacks_acknowledged_write(const SimulatedDaemon& daemon) const;
   StoreState store_state() { return *parse_state_reply("s", *etcd.read(state_request("s"))); }
-  void fail(const std::string& message) {
+  void fail(const std::string& message) override {
     if (result.violation.empty()) result.violation = message;
   }
 
   const FaultSchedule& schedule;
   std::mt19937_64 random;
-  const Scenario scenario = kScenarios.at(schedule.seed % kScenarios.size());
+  const Scenario scenario = schedule.shares_history
+                                ? Scenario::kHostFaults
+                                : kScenarios.at(schedule.seed % kScenarios.size());
+  const Time faults_end = milliseconds(schedule.shares_history ? 20'000 : 3500);
   // A recovery and the detection of a firewall take longer than a failover.
-  const Time end = milliseconds(scenario == Scenario::kHostFaults ? 8000 : 14'000);
+  const Time end = faults_end + milliseconds(scenario == Scenario::kHostFaults ? 4500 : 10'500);
   Time now{};
   Time first_reply_at{};  // of the newest daemon
   struct Event {
@@ -183,6 +205,8 @@ struct Simulator {
   std::optional<std::uint64_t> accepted_generation;  // its writes, and older ones, may be lost
   bool has_forked = false;  // a host has served the backup because it could not detect the restore
   SimulationResult result;
+  const std::unique_ptr<SimulatedHistory> sharing =
+      schedule.shares_history ? SimulatedHistory::create(*this, schedule, result) : nullptr;
 };
 
 std::string encode(int key, std::uint64_t value) {
@@ -314,6 +338,7 @@ void Simulator::start(SimulatedHost& host) {
   host.leader.emplace(host.env, std::move(options),
                       schedule.forgets_lineage ? Lineage() : host.saved_lineage,
                       *last_seq(host.env, "/d"));
+  if (sharing) sharing->start(host.number, *host.leader);
   host.is_leaving = false;
   step(host);
 }
@@ -321,6 +346,7 @@ void Simulator::start(SimulatedHost& host) {
 void Simulator::stop_daemon(SimulatedHost& host) {
   if (host.daemon) host.daemon->stop();
   host.daemon.reset();
+  if (sharing) sharing->update(host.number, false);
 }
 
 void Simulator::kill(SimulatedHost& host) {
@@ -331,6 +357,7 @@ void Simulator::kill(SimulatedHost& host) {
        host.leader->witnessed().generation != host.saved_lineage.generation)) {
     host.saved_lineage = host.leader->witnessed();
   }
+  if (sharing) sharing->kill(host.number);
   host.leader.reset();
   ++host.generation;
 }
@@ -338,6 +365,7 @@ void Simulator::kill(SimulatedHost& host) {
 // The host loses its journal, and boots at `until`.
 void Simulator::power_off(SimulatedHost& host, Time until) {
   kill(host);
+  if (sharing && chance(50)) sharing->lose_disk(host.number);
   host.env = {};
   host.leader_marker.reset();
   schedule_on_host(host, until, [this, &host] { start(host); });
@@ -361,6 +389,7 @@ void Simulator::check_first_reply(const SimulatedDaemon& daemon) {
 }
 
 void Simulator::step(SimulatedHost& host) {
+  if (sharing) sharing->update(host.number, host.daemon != nullptr);
   Action action = host.leader->next_action(local_time(host), {});
   std::visit([&](auto& alternative) { handle_action(host, alternative); }, action);
 }
@@ -476,6 +505,7 @@ void Simulator::inject_fault() {
   }
   SimulatedHost& host = hosts.at(victim);
   const Time until = now + random_duration(50, 2500);
+  if (sharing && chance(30)) return power_off(host, until);
   switch (random() % 8) {
     case 0:  // the replicator restarts, which also kills its daemon
       if (!host.leader) break;
@@ -566,6 +596,16 @@ void Simulator::send_client_request() {
   }
 }
 
+void Simulator::pass(Time duration) {
+  const Time until = now + duration;
+  while (!events.empty() && events.top().when < until && result.violation.empty()) {
+    now = events.top().when;
+    const std::function<void()> handler = std::move(const_cast<Event&>(events.top()).handler);
+    events.pop();
+    handler();
+  }
+}
+
 SimulationResult Simulator::run() {
   for (int i = 0; i < kHosts; ++i) {
     SimulatedHost& host = hosts.at(static_cast<std::size_t>(i));
@@ -577,18 +617,17 @@ SimulationResult Simulator::run() {
   }
   for (Time when = milliseconds(30); when < end; when += random_duration(1, 90))
     schedule_at(when, [this] { send_client_request(); });
-  for (Time when = random_duration(100, 1200); when < kFaultsEnd;
-       when += random_duration(50, 1800)) {
+  for (Time when = random_duration(100, 1200); when < faults_end;
+       when += random_duration(50, sharing ? 3000 : 1800)) {
     schedule_at(when, [this] { inject_fault(); });
   }
   if (scenario == Scenario::kRestore) schedule_restore();
   std::size_t replies_before = 0;
   schedule_at(end - milliseconds(1000), [&] { replies_before = result.replies; });
-  while (!events.empty() && events.top().when < end && result.violation.empty()) {
-    now = events.top().when;
-    const std::function<void()> handler = std::move(const_cast<Event&>(events.top()).handler);
-    events.pop();
-    handler();
+  pass(end);
+  if (sharing) {
+    pass(kSettlingTime);
+    sharing->check_settled(store_state().key->seq);
   }
   if (scenario == Scenario::kFirewall && hosts[0].daemon &&
       first_reply_at + 10 * kSimulatedTtl < end)

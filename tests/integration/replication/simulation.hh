@@ -9,6 +9,7 @@
 // - After etcd has been restored from a backup, no host replies without an acknowledged write
 //   unless the administrator has accepted the loss. If the cluster ID is unchanged, this holds only
 //   once all hosts are running again.
+// - With `shares_history`, the invariants of HistorySharer hold; see simulated_history.hh.
 #pragma once
 
 #include <cstdint>
@@ -27,12 +28,17 @@ struct FaultSchedule {
   // Controls for the other rules: never probe the leader, and forget the witnessed state at each
   // restart.
   bool skips_probes = false, forgets_lineage = false;
+  // Also simulate the history, in a longer run in which hosts lose their disks.
+  bool shares_history = false;
+  // Controls for it: the daemon omits a part of its notice, or ignores a part of its grant.
+  bool hides_history_process = false, ignores_copies = false, ignores_shared_rules = false;
 };
 
 struct SimulationResult {
   std::string violation;  // a broken rule or a journal inconsistency; empty if none
   std::size_t replies = 0, failovers = 0, unreachable_leaders = 0;
   std::size_t repaired_restores = 0, accepted_restores = 0;
+  std::size_t adopted_copies = 0, gaps = 0, redactions = 0;
   bool recovered = false;  // whether requests were being served again after the last fault
 };
 

@@ -6,6 +6,8 @@
 
 #include <cstdlib>
 
+#include "daemon/logging/spdlog.hh"
+
 namespace vxs::test {
 namespace {
 
@@ -43,6 +45,44 @@ TEST(SimulatedSchedules, RepliesAreLinearizable) {
   EXPECT_GT(accepted, count / 100);
   EXPECT_GT(failovers, 2 * count);
   EXPECT_GT(recovered, count * 99 / 100);
+}
+
+// The sharers log every fault.
+SimulationResult simulate_with_history(FaultSchedule schedule) {
+  schedule.shares_history = true;
+  const auto level = spdlog::get_level();
+  spdlog::set_level(spdlog::level::off);
+  SimulationResult result = simulate(schedule);
+  spdlog::set_level(level);
+  return result;
+}
+
+TEST(SimulatedSchedules, HistoryKeepsItsInvariants) {
+  const std::uint64_t count = schedule_count() / 8, first_seed = support::run_seed(1);
+  std::size_t adopted = 0, gaps = 0, redactions = 0;
+  for (std::uint64_t seed = first_seed; seed < first_seed + count; ++seed) {
+    const SimulationResult result = simulate_with_history({.seed = seed});
+    ASSERT_EQ(result.violation, "") << "seed " << seed;
+    adopted += result.adopted_copies;
+    gaps += result.gaps;
+    redactions += result.redactions;
+  }
+  std::printf("%zu copies adopted, %zu gaps closed, %zu redactions\n", adopted, gaps, redactions);
+  EXPECT_GE(adopted, count / 2);
+  EXPECT_GE(gaps, count / 100);
+  EXPECT_GE(redactions, count);
+}
+
+TEST(Simulation, CheckerDetectsBrokenHistoryRules) {
+  for (auto [schedule, expected] :
+       {std::pair(FaultSchedule{.hides_history_process = true}, "invariant 1"),
+        std::pair(FaultSchedule{.ignores_copies = true}, "invariant 3"),
+        std::pair(FaultSchedule{.ignores_shared_rules = true}, "invariant 5")}) {
+    std::string violation;
+    while (violation.empty() && ++schedule.seed <= kFullSchedules / 8)
+      violation = simulate_with_history(schedule).violation;
+    EXPECT_THAT(violation, testing::StartsWith(expected)) << "seed " << schedule.seed;
+  }
 }
 
 // Validates the checker: it must find violations within the schedules that CI runs if a host
