@@ -77,8 +77,8 @@ struct CopyOptions {
   /// follow() fetches the newest changes, and then older ones until this time is over. If work
   /// remains, it succeeds and check_copy() stays true. 0 means unlimited.
   std::chrono::milliseconds turn{3000};
-  /// Redaction rules. follow() refuses a source that lacks one of them. maintain() scans the whole
-  /// copy, deletes the epochs with a matching value, and adds the rules to the repository.
+  /// Redaction rules for maintain(). It scans the whole copy, deletes the epochs with a matching
+  /// value, and adds the rules to the repository.
   std::vector<std::string> redact{};
 };
 

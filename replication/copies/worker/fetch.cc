@@ -30,12 +30,12 @@ class Fetcher {
         progress_(copy.progress()),
         turn_(turn.count() == 0 ? std::chrono::hours(24) : turn) {}
 
-  Result<void> run(const FollowPolicy& policy) {
-    const Standing standing = VXS_TRY(reconcile(copy_, source_, policy));
+  Result<void> run(bool converges) {
+    const Standing standing = VXS_TRY(reconcile(copy_, source_, converges));
     is_current_ = standing == Standing::kCurrent;
     if (is_current_) take_settings();
     // The copy may now overtake a previous leader.
-    if (policy.converges && is_current_ && !has_head()) record_.stamps.clear();
+    if (converges && is_current_ && !has_head()) record_.stamps.clear();
     if (record_.maintained_us == 0) record_.maintained_us = copy_.clock().system_us();
     if (standing != Standing::kUseless && !manifest_.epochs.empty()) {
       if (!copy_.may_fetch()) {
@@ -45,7 +45,7 @@ class Fetcher {
       record_.is_complete = false;
       std::erase(record_.stamps, manifest_.stamp);
       if (!VXS_TRY(fetch_all())) return {};
-      if (!policy.converges && !VXS_TRY(fetch_earlier())) return {};
+      if (!converges && !VXS_TRY(fetch_earlier())) return {};
     }
     const std::string stamp = (is_current_ && has_head() ? "" : "-") + manifest_.stamp;
     std::erase(record_.stamps, stamp);
@@ -359,14 +359,13 @@ class Fetcher {
 
 }  // namespace
 
-Result<void> fetch(Copy& copy, Source& source, const FollowPolicy& policy,
-                   std::chrono::milliseconds turn) {
+Result<void> fetch(Copy& copy, Source& source, bool converges, std::chrono::milliseconds turn) {
   // A source could answer each request just in time.
   constexpr std::chrono::seconds kMaxOvertime{900};
   if (turn.count() != 0)
     ::alarm(
         static_cast<unsigned>((kTurnsForNewest * turn + kMaxOvertime) / std::chrono::seconds(1)));
-  return Fetcher(copy, source, turn).run(policy);
+  return Fetcher(copy, source, turn).run(converges);
 }
 
 }  // namespace vxs::store::copies

@@ -27,9 +27,8 @@ Result<void> follow_source(Copy& copy, const Workplace& place, const Fields& arg
                            Channel& channel) {
   Manifest manifest = VXS_TRY(channel.receive().and_then(Manifest::parse));
   Source source(channel, std::move(manifest), place.scratch);
-  const FollowPolicy policy{arguments.number("converges") != 0,
-                            parse_rules(arguments.lines("redact"))};
-  return fetch(copy, source, policy, std::chrono::milliseconds(arguments.number("turn-ms")));
+  return fetch(copy, source, arguments.number("converges") != 0,
+               std::chrono::milliseconds(arguments.number("turn-ms")));
 }
 
 Result<void> maintain_copy(Copy& copy, const Fields& arguments) {

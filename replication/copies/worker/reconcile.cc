@@ -37,16 +37,14 @@ bool accounts_for(std::span<const MissingPeriod> periods, std::span<const Epoch>
 
 class Reconciler {
  public:
-  Reconciler(Copy& copy, Source& source, const FollowPolicy& policy)
+  Reconciler(Copy& copy, Source& source, bool converges)
       : copy_(copy),
         source_(source),
         manifest_(source.manifest()),
-        policy_(policy),
+        converges_(converges),
         missing_(read_missing_periods(copy.files())) {}
 
   Result<Standing> run() {
-    if (!std::ranges::includes(manifest_.rules, policy_.required_rules))
-      return rejected("the source has not applied a redaction yet");
     // 1. Compare each epoch with the source.
     rules_ = VXS_TRY(read_rules(copy_.files()));
     for (const Epoch& epoch : copy_.epochs()) {
@@ -66,7 +64,7 @@ class Reconciler {
         !is_decisive_ && (manifest_.head.seq < copy_.record().seq || manifest_.epochs.empty() ||
                           manifest_.epochs.back().number < newest_number(copy_.progress().sizes));
     // 3. Remove the deleted epochs, and rewind or set aside the diverged ones.
-    if (policy_.converges && would_lose_records()) VXS_TRY(copy_.keep_as_earlier());
+    if (converges_ && would_lose_records()) VXS_TRY(copy_.keep_as_earlier());
     if (is_related) VXS_TRY(apply_deletions());
     if (has_conflict) VXS_TRY(resolve_conflict(is_related));
     // 4. Adopt the source's rules and lists, and apply the rules to the earlier copies.
@@ -116,7 +114,7 @@ class Reconciler {
       const bool is_listed = manifest_.sizes.contains(held.number);
       const bool exists = manifest_.is_copy
                               ? is_listed
-                              : (is_listed && !policy_.converges) || was_not_copied(held.end.seq);
+                              : (is_listed && !converges_) || was_not_copied(held.end.seq);
       return exists ? Match::kUnseen : Match::kDeleted;
     }
     if (!can_share(held, *offered)) return Match::kDiverged;
@@ -180,8 +178,7 @@ class Reconciler {
   }
 
   Result<void> resolve_conflict(bool is_related) {
-    if (!copy_.epochs().empty() && !(policy_.converges && is_related))
-      VXS_TRY(copy_.keep_as_earlier());
+    if (!copy_.epochs().empty() && !(converges_ && is_related)) VXS_TRY(copy_.keep_as_earlier());
     std::vector<Epoch> kept;
     for (const Epoch& epoch : copy_.epochs()) {
       if (const Epoch* common = find_epoch(rewound_, epoch.number)) {
@@ -232,7 +229,7 @@ class Reconciler {
     if (has_other_epochs) VXS_TRY(copy_.progress().write(copy_.files()));
 
     Rules rules = manifest_.rules;
-    if (!is_decisive_ || policy_.converges) rules.insert(rules_.begin(), rules_.end());
+    if (!is_decisive_ || converges_) rules.insert(rules_.begin(), rules_.end());
     if (std::exchange(rules_, rules) != rules)
       VXS_TRY(copy_.files().write_state(RedactionRules::kFile, format_rules(rules)));
     return take_missing_periods();
@@ -263,7 +260,7 @@ class Reconciler {
   Copy& copy_;
   Source& source_;
   const Manifest& manifest_;
-  const FollowPolicy& policy_;
+  const bool converges_;
   std::vector<MissingPeriod> missing_;  // The copy's, before any change.
   Rules rules_;
   std::map<EpochNumber, Match> matches_;
@@ -273,8 +270,8 @@ class Reconciler {
 
 }  // namespace
 
-Result<Standing> reconcile(Copy& copy, Source& source, const FollowPolicy& policy) {
-  return Reconciler(copy, source, policy).run();
+Result<Standing> reconcile(Copy& copy, Source& source, bool converges) {
+  return Reconciler(copy, source, converges).run();
 }
 
 }  // namespace vxs::store::copies

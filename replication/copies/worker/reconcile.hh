@@ -13,12 +13,6 @@
 
 namespace vxs::store::copies {
 
-/// The policies of replication::CopyOptions.
-struct FollowPolicy {
-  bool converges = false;
-  Rules required_rules{};
-};
-
 enum class Standing : std::uint8_t {
   kCurrent,  ///< The source has all changes that the copy has.
   kBehind,   ///< It is an older copy, which may still fill holes.
@@ -27,6 +21,6 @@ enum class Standing : std::uint8_t {
 
 /// Applies the source's deletions, rules and missing periods, and rewinds or sets aside commits
 /// that have diverged. Afterwards, Progress::sizes lists the epochs that may be fetched.
-[[nodiscard]] Result<Standing> reconcile(Copy& copy, Source& source, const FollowPolicy& policy);
+[[nodiscard]] Result<Standing> reconcile(Copy& copy, Source& source, bool converges);
 
 }  // namespace vxs::store::copies

@@ -32,7 +32,6 @@ Result<void> drive(const std::string& copy, std::map<std::string, std::string> v
                       .is_frozen = number("frozen") != 0,
                       .converges = number("converges") != 0,
                       .turn = std::chrono::milliseconds(number("turn"))};
-  if (values.contains("redact")) options.redact = {values["redact"]};
   const std::string source = values["source"];
   bool has_worked = false;
   if (values.contains("search")) {

@@ -243,7 +243,6 @@ class Following(CopyTest):
         self.assertEqual(len(self.host.earlier()), 1, "the new leader has a gap where this host has records")
         self.assertIn("hunter2", self.host.git("cat-file", "--batch-all-objects", "--batch"),
                       "the diverged epoch was rewound, and not replaced")
-        self.assertIn("has not applied a redaction", self.machine().error(self.copy, redact="/plan"))
         self.copy.redact()
         self.converge(self.host, self.copy, converges=1)
         self.assertFalse(self.host.holds("hunter2"))
