@@ -1,4 +1,4 @@
-// Finds this machine's copies of other hosts' histories. `vxenstored-replicate mirror` maintains
+// Finds this machine's copies of other hosts' histories. `vxenstored-replicate agent` maintains
 // them, and fetches one on request, so a reader needs neither gRPC nor write access.
 #pragma once
 

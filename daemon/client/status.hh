@@ -111,7 +111,7 @@ struct Status {
 
 struct ReplicatorStatus {
   static constexpr const char* kEtcdOk = "ok";
-  static constexpr const char *kLeader = "leader", *kStandby = "standby", *kMirror = "mirror";
+  static constexpr const char *kLeader = "leader", *kStandby = "standby", *kAgent = "agent";
 
 #define VXS_FIELD VXS_DECLARE_FIELD
 #include "daemon/client/replicator_status.def"

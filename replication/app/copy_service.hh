@@ -1,4 +1,4 @@
-// The part of `mirror` that shares this host's history and keeps the copies of other hosts'
+// The part of `agent` that shares this host's history and keeps the copies of other hosts'
 // histories (replication/holder).
 #pragma once
 

@@ -1,4 +1,4 @@
-// `vxenstored-replicate mirror`: publishes this host's heartbeat, VMs and locks, shares its
+// `vxenstored-replicate agent`: publishes this host's heartbeat, VMs and locks, shares its
 // history, and keeps copies of other histories. A witness does only the last.
 #include <fmt/format.h>
 #include <unistd.h>
@@ -35,7 +35,7 @@ class MirrorHost final : public Host {
 
   void process_events(Time deadline) override {
     if (mirror_.is_active() && !std::exchange(is_mirroring_, true))
-      spdlog::info("mirroring to etcd (term {})", mirror_.key().term);
+      spdlog::info("publishing this host's heartbeat to etcd");
     // poll() ignores negative descriptors.
     wait_readable({signals_.fd(), vms_ == nullptr ? -1 : vms_->fd()}, deadline);
     if (vms_ != nullptr) vms_->step(mirror_);

@@ -101,13 +101,14 @@ void add_common(CLI::App& app, ParsedArgs& parsed) {
 
 void add_mirror(CLI::App& app, ParsedArgs& parsed) {
   CLI::App* mirror =
-      cli11::add_subcommand(app, "mirror", "Publish this host's heartbeat, VMs and locks");
+      cli11::add_subcommand(app, "agent", "Publish this host's heartbeat, VMs and locks");
+  mirror->alias("mirror");  // for the units of 0.4.0
   mirror->footer(
       "Runs until it receives a signal.\n\n"
       "Examples:\n"
-      "  vxenstored-replicate mirror --interval 2s\n");
+      "  vxenstored-replicate agent --interval 2s\n");
   mirror->add_flag("--vms,!--no-vms", parsed.mirror.vms,
-                   "Mirror the list of running VMs (default: on)");
+                   "Publish the list of running VMs (default: on)");
   add_duration(*mirror, "--interval", parsed.mirror.interval, {100ms, 5s},
                "Send a heartbeat at this interval (default: 1s)");
   mirror
@@ -366,7 +367,7 @@ CLI::App* command_for_key(CLI::App& app, std::string_view key) {
   if (key == "fence" || key == "fence-timeout") {
     return app.get_subcommand("pool")->get_subcommand("release");
   }
-  CLI::App* const mirror = app.get_subcommand("mirror");
+  CLI::App* const mirror = app.get_subcommand("agent");
   return mirror->get_option_no_throw(fmt::format("--{}", key)) != nullptr ? mirror : &app;
 }
 
@@ -469,7 +470,7 @@ Result<Command> select_pool_command(const CLI::App& pool, ParsedArgs& parsed) {
 
 Result<Command> select_command(const CLI::App& app, ParsedArgs& parsed) {
   const CLI::App& command = *app.get_subcommands().front();
-  if (command.get_name() == "mirror") return parsed.mirror;
+  if (command.get_name() == "agent") return parsed.mirror;
   if (command.get_name() == "records") return parsed.records;
   if (command.get_name() == "serve") {
     if (parsed.serve.request_timeout == 0ms) {
@@ -539,7 +540,7 @@ Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv)
   CLI::App& app = *parser;
   app.footer(
       "Examples:\n"
-      "  vxenstored-replicate mirror            Publish this host's VMs and locks\n"
+      "  vxenstored-replicate agent             Publish this host's VMs and locks\n"
       "  vxenstored-replicate serve             Join the HA store\n"
       "  vxenstored-replicate help serve        Print the options of a command\n");
   app.set_version_flag("--version", "vxenstored-replicate " + std::string(vxs::version()))

@@ -16,9 +16,9 @@
 
 namespace vxs::replication {
 
-/// `mirror`: publishes this host's heartbeat, VMs and locks.
+/// `agent`: publishes this host's heartbeat, VMs and locks.
 struct MirrorOptions {
-  bool vms = true;  ///< mirror the VM list
+  bool vms = true;  ///< publish the VM list
   std::chrono::milliseconds interval{1000};
   /// Globs for the names of VMs that may share a name or a writable disk with a VM on another host.
   std::vector<std::string> allow_duplicates;
@@ -106,7 +106,7 @@ struct HostLockOptions {
   std::string run_dir = "/run/vxenstored-locks";
   std::string state_dir = "/var/lib/vxenstored-locks";
   std::chrono::milliseconds interval = kLockHeartbeatInterval;
-  /// Whether `mirror` maintains the locks. The default directories belong to the pool in the
+  /// Whether `agent` maintains the locks. The default directories belong to the pool in the
   /// default configuration file, which the hotplug script uses.
   bool is_synced = false;
 };

@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <map>
 #include <thread>
 
 #include "protocol/escape.hh"
@@ -43,17 +42,8 @@ client::PoolStatus check_until_settled(Context& context, PoolSnapshot& snapshot)
   }
 }
 
-/// Returns the stores. An HA store has the status of the daemon on its leader's host.
 std::vector<PoolStore> status_rows(const PoolSnapshot& snapshot) {
-  if (!snapshot.contents) return {};
-  std::vector<PoolStore> stores = snapshot.contents->stores;
-  std::map<std::string, XenstoreStatus> daemons;
-  for (const PoolStore& store : stores) daemons[store.name] = store.xenstore;
-  for (PoolStore& store : stores) {
-    if (store.leader && !is_mirror(store.leader->state))
-      store.xenstore = daemons[store.leader->host];
-  }
-  return stores;
+  return snapshot.contents ? snapshot.contents->stores : std::vector<PoolStore>();
 }
 
 std::string_view displayed_state(const PoolStore& store, const PoolLocks& locks) {
@@ -77,16 +67,12 @@ std::string copies_notice(const PoolSnapshot& snapshot, const std::string& confi
           snapshot.copies->policy.etcd_machines.empty() ? "--holders NAME..." : "--enable"));
 }
 
-std::string format_store_row(const Table& table, const PoolStore& store, const PoolLocks& locks) {
-  if (!store.leader)
-    return table.line(store.name, "?", "unreadable", "?", store.vms.size(), "?", "?", "?");
-  const LeaderKey& leader = *store.leader;
+std::string format_host_row(const Table& table, const PoolStore& store, const PoolLocks& locks) {
   const auto age = store.heartbeat_age();
   const auto& [version, xenstore_down_since] = store.xenstore;
-  std::string row =
-      table.line(store.name, leader.host, displayed_state(store, locks),
-                 age ? format_age(*age) + " ago" : "?", store.vms.size(), leader.seq, leader.term,
-                 version.empty() ? "-" : protocol::escaped(version.substr(0, 64)));
+  std::string row = table.line(store.name, displayed_state(store, locks),
+                               age ? format_age(*age) + " ago" : "?", store.vms.size(),
+                               version.empty() ? "-" : protocol::escaped(version.substr(0, 64)));
   if (!xenstore_down_since.empty())
     row += "  Xenstore unreachable since " + protocol::escaped(xenstore_down_since.substr(0, 64));
   return row;
@@ -95,14 +81,20 @@ std::string format_store_row(const Table& table, const PoolStore& store, const P
 void print_status(const PoolSnapshot& snapshot, const client::PoolStatus& status,
                   const std::string& notice) {
   const std::vector<PoolStore> stores = status_rows(snapshot);
-  if (!stores.empty()) {
-    const Table table(
-        "{STORE:<20} {HOST:<20} {STATE:<11} {LAST SEEN:>12} {VMS:>5} {SEQ:>12} {TERM:>6} "
-        "{VERSION}");
+  if (!std::ranges::all_of(stores, &PoolStore::is_ha_store)) {
+    const Table table("{HOST:<20} {STATE:<11} {LAST SEEN:>12} {VMS:>5}  {VERSION}");
     fmt::print("{}\n", table.heading());
-    for (const PoolStore& store : stores)
-      fmt::print("{}\n", format_store_row(table, store, snapshot.contents->locks));
+    for (const PoolStore& store : stores) {
+      if (!store.is_ha_store())
+        fmt::print("{}\n", format_host_row(table, store, snapshot.contents->locks));
+    }
     fmt::print("\n");
+  }
+  for (const PoolStore& store : stores) {
+    if (!store.is_ha_store()) continue;
+    fmt::print("HA store '{}': {} ({}, term {}, #{})\n", store.name,
+               displayed_state(store, snapshot.contents->locks), store.leader->host,
+               store.leader->term, store.leader->seq);
   }
   fmt::print("{}\n", status.summary());
   if (status.problems.empty()) fmt::print("No problems found.\n");
@@ -117,7 +109,7 @@ void print_status_json(const PoolSnapshot& snapshot, const client::PoolStatus& s
   for (const PoolStore& store : status_rows(snapshot)) {
     Json json = store_json(store);
     json["state_text"] = displayed_state(store, snapshot.contents->locks);
-    fmt::print("{}", json_line("pool_store", json));
+    fmt::print("{}", json_line("pool_store/v2", json));
   }
   for (const auto& [kind, message, advice] : status.problems) {
     fmt::print("{}", json_line("pool_problem", {{"problem", kind.name},

@@ -32,9 +32,8 @@ constexpr Time kWatchInterval = std::chrono::seconds(1);
 Result<Hosts> read_hosts(Etcd& etcd, bool last_boot) {
   const auto selection = last_boot ? VmSelection::kLastBoot : VmSelection::kRunning;
   Hosts hosts = VXS_TRY(read_pool(etcd, selection, std::time(nullptr)));
-  std::erase_if(hosts, [](const PoolStore& store) {
-    return store.leader && !is_mirror(store.leader->state) && store.vms.empty();
-  });
+  std::erase_if(hosts,
+                [](const PoolStore& store) { return store.is_ha_store() && store.vms.empty(); });
   if (std::ranges::all_of(hosts, &PoolStore::is_reachable)) return hosts;
   if (const auto view = read_lock_view(etcd, ""); view && view->epoch.number != 0) {
     const auto awaited = view->epoch.awaited(view->observation.members);
@@ -70,13 +69,12 @@ Json vm_json(const VmEntry& vm, const PoolStore& host, const OtherHosts& other_h
           {"start_time", parse_timestamp(vm.since) ? Json(vm.since) : Json()},
           {"duplicate_hosts", others == other_hosts.end() ? Json::array() : Json(others->second)},
           {"disks", vm.disks},
-          {"values", vm.name.empty() ? Json::object() : Json{{"name", vm.name}}},
           {"removed", false}};
 }
 
-void print_json(const Json& vm) { fmt::print("{}", json_line("pool_vm", vm)); }
+void print_json(const Json& vm) { fmt::print("{}", json_line("pool_vm/v2", vm)); }
 void print_store_json(const PoolStore& host) {
-  fmt::print("{}", json_line("pool_store", store_json(host)));
+  fmt::print("{}", json_line("pool_store/v2", store_json(host)));
 }
 
 /// Returns the note at the end of each of the host's rows.

@@ -38,7 +38,7 @@ const char* error_kind(int code) {
 
 const char* role_name(const Replicator& replicator) {
   using client::ReplicatorStatus;
-  if (!replicator.is_ha_member()) return ReplicatorStatus::kMirror;
+  if (!replicator.is_ha_member()) return ReplicatorStatus::kAgent;
   return replicator.is_active() ? ReplicatorStatus::kLeader : ReplicatorStatus::kStandby;
 }
 
@@ -75,8 +75,9 @@ void StatusFile::update(const Replicator& replicator, const std::string& outage,
   if (path_.empty()) return;
   const Time time = now();
   if (replicator.is_ha_member()) track_leader(replicator, time);
+  const std::uint64_t term = replicator.is_ha_member() ? replicator.latest_seen().term : 0;
   const bool has_changed = written_.role != role_name(replicator) ||
-                           written_.term.value_or(0) != replicator.latest_seen().term ||
+                           written_.term.value_or(0) != term ||
                            written_.no_leader_seconds.has_value() != no_leader_since_.has_value();
   if (!has_changed && time - kUpdateInterval < written_at_) return;
   written_at_ = time;
@@ -119,7 +120,7 @@ client::ReplicatorStatus StatusFile::collect(const Replicator& replicator,
   if (!replicator.obstacle().empty()) status.obstacle = replicator.obstacle();
   if (no_leader_since_) status.no_leader_seconds = seconds(now - *no_leader_since_);
   status.etcd = outage.empty() ? client::ReplicatorStatus::kEtcdOk : outage;
-  if (newest.term > 0) {
+  if (replicator.is_ha_member() && newest.term > 0) {
     status.leader = newest.host;
     status.term = newest.term;
     status.seq = newest.seq;
@@ -137,7 +138,7 @@ client::ReplicatorStatus StatusFile::collect(const Replicator& replicator,
     status.txn_latency_mean_ms = milliseconds(total_latency_) / static_cast<double>(transactions_);
     status.txn_latency_max_ms = milliseconds(max_latency_);
   }
-  status.failovers = failovers_;
+  if (replicator.is_ha_member()) status.failovers = failovers_;
   std::string& errors = status.errors.emplace();
   for (const auto& [kind, count] : errors_) {
     errors += fmt::format("{}{} x {}", errors.empty() ? "" : "; ", count, kind);

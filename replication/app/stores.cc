@@ -18,11 +18,10 @@ Json store_json(const PoolStore& store) {
           {"state_text", nullptr},
           {"last_seen_time", time(leader.time)},
           {"vms", store.vms.size()},
-          {"seq", store.leader ? Json(leader.seq) : Json()},
-          {"term", store.leader ? Json(leader.term) : Json()},
+          {"seq", store.is_ha_store() ? Json(leader.seq) : Json()},
+          {"term", store.is_ha_store() ? Json(leader.term) : Json()},
           {"xenstore_version", or_null(store.xenstore.version)},
           {"xenstore_unreachable_since", time(store.xenstore.unreachable_since)},
-          {"throttled", false},  // obsolete, but part of pool_store/v1
           {"error", or_null(store.error)}};
 }
 

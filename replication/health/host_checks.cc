@@ -228,7 +228,7 @@ std::vector<PoolStore> check_hosts(const PoolContents& pool, ChangeTracker& trac
 
 void check_ha_stores(const PoolContents& pool, ChangeTracker& tracker, client::PoolStatus& status) {
   for (const PoolStore& store : pool.stores) {
-    if (!store.leader || is_mirror(store.leader->state)) continue;
+    if (!store.is_ha_store()) continue;
     const LeaderKey& key = *store.leader;
     const std::string subject = fmt::format("HA store '{}'", store.name);
     if (key.state == LeaderKey::State::kRecovering) {

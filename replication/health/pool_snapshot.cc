@@ -61,7 +61,7 @@ Result<PoolContents> read_pool_contents(Etcd& etcd) {
   VXS_TRY(read_host_reports(etcd, pool));
   pool.peer_reports = VXS_TRY(read_peer_reports(etcd));
   for (const PoolStore& store : pool.stores) {
-    if (!store.leader || is_mirror(store.leader->state)) continue;
+    if (!store.is_ha_store()) continue;
     const Page page = VXS_TRY(etcd.read(reports_request(store.name)));
     pool.standbys[store.name] = parse_reports(page);
     const Page copies = VXS_TRY(etcd.read(history_reports_request(store.name)));

@@ -24,8 +24,7 @@ Result<void> KeyPoller::update(Time sent_at, Time now, const Page& page, bool ex
   StoreState state = VXS_TRY(parse_state_reply(options_->store, page));
   if (state.key && is_mirror(state.key->state) != expects_mirror) {
     return rejected(fmt::format("store '{}' already exists in etcd as {}: choose another name",
-                                options_->store,
-                                expects_mirror ? "an HA store" : "a host's mirror"));
+                                options_->store, expects_mirror ? "an HA store" : "a host"));
   }
   has_changed_ =
       unchanged_since_ && (state.revision != state_.revision || state.value != state_.value);

@@ -12,6 +12,7 @@
 namespace vxs::replication {
 namespace {
 
+/// The names in etcd, which 0.4.0 must be able to read.
 constexpr std::array<std::string_view, 7> kStateNames{
     "mirroring", "stopped", "restoring", "serving", "resigned", "uploading", "recovering"};
 
@@ -48,6 +49,7 @@ bool parse_field(std::string_view name, std::string_view value, LeaderKey& key) 
 }  // namespace
 
 std::string_view state_name(LeaderKey::State state) {
+  if (state == LeaderKey::State::kMirroring) return "up";
   return kStateNames.at(static_cast<std::size_t>(state));
 }
 
@@ -67,7 +69,7 @@ std::string format_leader_key(const LeaderKey& key) {
   if (key.accepts_loss) optional += " accepts-loss=1";
   return fmt::format("{}host={} id={} term={} heartbeat={} seq={} state={}{} time={}",
                      kFormatPrefix, key.host, key.id, key.term, key.heartbeat, key.seq,
-                     state_name(key.state), optional, key.time);
+                     kStateNames.at(static_cast<std::size_t>(key.state)), optional, key.time);
 }
 
 std::optional<LeaderKey> parse_leader_key(std::string_view text) {

@@ -52,6 +52,7 @@ struct LeaderKey {
 [[nodiscard]] constexpr bool is_released(LeaderKey::State state) noexcept {
   return state == LeaderKey::State::kResigned || state == LeaderKey::State::kStopped;
 }
+/// Returns the name that users see.
 [[nodiscard]] std::string_view state_name(LeaderKey::State state);
 
 /// These return the name of a store's leader key in etcd, and the key prefix of its journal.

@@ -43,9 +43,9 @@ void Mirror::try_to_acquire(const KeyPoller& poller) {
   if (!poller.may_take_over(poller.is_term_of(key()))) {
     if (!poller.has_changed()) return;
     return interrupt(Fail{
-        fmt::format("store '{}' is already being mirrored by {} (id {}): either two hosts have the "
+        fmt::format("the name '{}' is in use by another agent (id {}): either two hosts have the "
                     "same name, or another vxenstored-replicate is running on this host",
-                    options().store, latest_seen().host, latest_seen().id)});
+                    options().store, latest_seen().id)});
   }
   // An early release may have left a journal, with its secrets, under this host's name.
   send(next_term_key(LeaderKey::State::kMirroring),

@@ -17,7 +17,7 @@ namespace vxs::replication {
 /// heartbeat is one or two seconds old.
 inline constexpr std::int64_t kUnreachableAfterSeconds = 10;
 
-/// A store in etcd: a host's mirror with its VMs, or an HA store.
+/// A store in etcd: a host with its VMs, or an HA store.
 struct PoolStore {
   std::string name;
   std::optional<LeaderKey> leader;  ///< unset only if there is an `error`
@@ -30,6 +30,7 @@ struct PoolStore {
   std::int64_t read_at = 0;
   bool is_awaited = false;  ///< a restore of etcd explains its silence; only `vxs pool vms` sets it
 
+  [[nodiscard]] bool is_ha_store() const { return leader && !is_mirror(leader->state); }
   /// Returns the age of the last heartbeat in seconds, or nullopt if its time is not known. The age
   /// is approximate, because it compares the clocks of two hosts.
   [[nodiscard]] std::optional<std::int64_t> heartbeat_age() const;

@@ -77,7 +77,7 @@ class PoolHost(SimulatedHost):
         return run(*command, check=check, env=environment)
 
     def start(self, service="mirror", **variables):
-        """Starts or restarts `mirror` or `serve`, with additional environment variables."""
+        """Starts or restarts `serve` or the agent, by the name that 0.4.0 also accepts, with more variables."""
         self.stop(service)
         self.configure()
         command, environment = self._command(service)

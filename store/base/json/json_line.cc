@@ -15,7 +15,9 @@ std::string serialise(const Json& json) {
 }
 
 std::string json_line(std::string_view kind, Json fields) {
-  Json line{{"schema", std::string(kind).append("/").append(kSchemaVersion)}};
+  std::string schema(kind);
+  if (kind.find('/') == std::string_view::npos) schema.append("/").append(kSchemaVersion);
+  Json line{{"schema", std::move(schema)}};
   // An object copies all its values when it grows.
   line.get_ref<Json::object_t&>().reserve(1 + fields.size());
   for (const auto& field : fields.items()) line[field.key()] = std::move(field.value());

@@ -26,7 +26,7 @@ template <typename Value>
 [[nodiscard]] std::string serialise(const Json& json);
 
 /// Returns one line of --json output, including the newline: `"schema": "<kind>/v1"`, followed by
-/// `fields`. `kind` names a definition in the schema.
+/// `fields`. `kind` names a definition in the schema, and may end in a later version: "a/v2".
 [[nodiscard]] std::string json_line(std::string_view kind, Json fields);
 
 }  // namespace vxs

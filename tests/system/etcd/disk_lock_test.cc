@@ -62,7 +62,7 @@ struct LockHost {
   }
   [[nodiscard]] support::ChildProcess start_service() const {
     std::vector<std::string> arguments = command;
-    arguments.emplace_back("mirror");
+    arguments.emplace_back("agent");
     return start_program(arguments, dir.path() + "/log");
   }
 

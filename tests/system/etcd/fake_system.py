@@ -47,8 +47,10 @@ def start(unit):
         environment["NOTIFY_SOCKET"] = f"@{unit}"
     with open(f"/run/{unit}.log", "a", encoding="utf-8") as log:
         # Without its directory, the program is found in the build tree.
+        command = settings["ExecStart"].split("/", 3)[3]
+        command = command.replace("replicate agent", "replicate mirror")  # The build may be of 0.4.0.
         process = subprocess.Popen(
-            ["sh", "-c", "exec " + settings["ExecStart"].split("/", 3)[3]], env=environment, cwd="/",
+            ["sh", "-c", "exec " + command], env=environment, cwd="/",
             user=settings.get("User"), group=settings.get("User"), extra_groups=[],
             stdin=subprocess.DEVNULL, stdout=log, stderr=log)
     if settings["Type"] == "oneshot":

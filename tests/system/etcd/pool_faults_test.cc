@@ -1,4 +1,4 @@
-// Tests mirroring and `vxs pool` with hostile guests, hostile hosts and a large pool.
+// Tests the agent and `vxs pool` with hostile guests, hostile hosts and a large pool.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
@@ -70,7 +70,7 @@ class PoolFaults : public testing::Test {
     return fmt::format("00000000-0000-0000-{:04}-{:012}", host, vm);
   }
   // Returns the keys of a host whose VMs have been running for an hour. The heartbeat is in the
-  // future, so that the host stays reachable during the test. Its mirror has stopped, so that `vxs
+  // future, so that the host stays reachable during the test. Its agent has stopped, so that `vxs
   // pool status` does not wait for the next heartbeat.
   static Puts host_keys(const std::string& host, std::vector<replication::VmEntry> vms) {
     const std::string prefix = replication::vm_prefix(host);
@@ -97,13 +97,13 @@ class PoolFaults : public testing::Test {
     arguments.insert(arguments.begin(), "pool");
     return run_pool(replicate_command(etcd_.addresses(), "admin", arguments));
   }
-  support::ChildProcess start_mirror(const std::string& host, const std::string& socket,
-                                     std::vector<std::string> arguments = {}) {
+  support::ChildProcess start_agent(const std::string& host, const std::string& socket,
+                                    std::vector<std::string> arguments = {}) {
     setenv("XENSTORED_PATH", socket.c_str(), 1);
-    arguments.insert(arguments.begin(), {"mirror", "--interval", "250ms"});
-    auto mirror = start_replicate(etcd_.addresses(), host, arguments, dir_.path() + "/" + host);
+    arguments.insert(arguments.begin(), {"agent", "--interval", "250ms"});
+    auto agent = start_replicate(etcd_.addresses(), host, arguments, dir_.path() + "/" + host);
     unsetenv("XENSTORED_PATH");
-    return mirror;
+    return agent;
   }
   std::string output(const std::string& name) const {
     return support::contents(dir_.path() + "/" + name);
@@ -122,7 +122,7 @@ TEST_F(PoolFaults, GuestsValuesNeverReachEtcd) {
   support::FakeGuest guest(machine.machine(), 1);
   for (const char* node : {"data", "control/shutdown", "attr/vif/0/ipv4/0"})
     ASSERT_EQ(support::write(guest, node, "secret"), "");
-  const auto mirror = start_mirror("host-a", host.socket_path());
+  const auto agent = start_agent("host-a", host.socket_path());
   ASSERT_TRUE(support::eventually([&] {
     return pool({"vms", "tenant"}).exit_code == 0;
   })) << output("host-a");
@@ -151,7 +151,7 @@ TEST_F(PoolFaults, GarbageInOneHostsKeysIsOneUnreadableRow) {
     const CompletedProcess stores = pool({});
     EXPECT_EQ(stores.exit_code, 1);
     EXPECT_THAT(stores.out,
-                testing::ContainsRegex("host-a +stopped.*\nhost-b +[^ ]+ +unreadable.*\nhost-z"));
+                testing::ContainsRegex("host-a +stopped.*\nhost-b +unreadable.*\nhost-z"));
     EXPECT_THAT(stores.out, HasSubstr("warning: Cannot check host-b: "));
     EXPECT_THAT(stores.out, Not(HasSubstr("\x1b")));
     EXPECT_LT(stores.out.size(), 3'000u);
@@ -287,10 +287,8 @@ TEST_F(PoolFaults, DetectsDoubleStartByNameAndByWritableDisk) {
   // A replicator that restarts within the same boot takes its VMs' start times from etcd.
   put(host_keys("host-a", vms_a));
   put(host_keys("host-b", vms_b));
-  const auto mirror_a =
-      start_mirror("host-a", host_a.socket_path(), {"--allow-duplicates", "sys-*"});
-  const auto mirror_b =
-      start_mirror("host-b", host_b.socket_path(), {"--allow-duplicates", "sys-*"});
+  const auto agent_a = start_agent("host-a", host_a.socket_path(), {"--allow-duplicates", "sys-*"});
+  const auto agent_b = start_agent("host-b", host_b.socket_path(), {"--allow-duplicates", "sys-*"});
   CompletedProcess result;
   const auto reports = [&](int errors) {
     return support::eventually([&] {

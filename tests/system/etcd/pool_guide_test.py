@@ -437,7 +437,7 @@ class Variants(PoolTest):
             scp {POOL}/ca.pem host.pem host.key host-e:""")
         e.check("mv ca.pem host.pem host.key /etc/vxenstored")
         self.follow("Use your own etcd and CA")
-        a.wait_for("vxs pool", "^host-e .*mirroring")
+        a.wait_for("vxs pool", "^host-e +up ")
         e.check(lock(1))
         self.assertEqual(*(sorted(a.check(f"etcdctl role get {name}").replace(name, "").splitlines())
                            for name in self.machines))
@@ -488,7 +488,7 @@ class Variants(PoolTest):
         a.check(f"{EXPIRE}; systemctl restart vxenstored-etcd vxenstored-replicate")
         a.refuses("vxs pool backup x", "expired.*vxs pool renew")
         self.follow("Renew the certificates")
-        a.wait_for("vxs pool", "^host-a .*mirroring")
+        a.wait_for("vxs pool", "^host-a +up ")
 
 
 class Interruptions(PoolTest):

@@ -113,8 +113,8 @@ TEST_F(PoolHealth, EveryMemberReportsTheProblemsOfTheOthers) {
 
   // --etcd keeps the programs away from this machine's endpoint cache.
   const std::string replicate = "vxenstored-replicate --etcd " + endpoint_;
-  const auto a = start_program(shell("on a " + replicate + " mirror"), path("a/log"));
-  auto b = start_program(shell("on b " + replicate + " mirror"), path("b/log"));
+  const auto a = start_program(shell("on a " + replicate + " agent"), path("a/log"));
+  auto b = start_program(shell("on b " + replicate + " agent"), path("b/log"));
   ASSERT_NO_FATAL_FAILURE(
       run("attach a --etcd $ETCDCTL_ENDPOINTS; attach b --etcd invalid --override"));
   const std::string problems =

@@ -32,11 +32,11 @@ class Pool : public testing::Test {
     const auto reply = client.call(support::kWrite, zstrings({path}) + value);
     ASSERT_FALSE(reply.is_error()) << reply.error();
   }
-  support::ChildProcess start_mirror(const std::string& host = "host-a") {
-    return start_replicate(etcd_.addresses(), host, {"mirror", "--interval", "100ms"},
-                           host_.dir() + "/mirror.log");
+  support::ChildProcess start_agent(const std::string& host = "host-a") {
+    return start_replicate(etcd_.addresses(), host, {"agent", "--interval", "100ms"},
+                           host_.dir() + "/agent.log");
   }
-  std::string mirror_log() const { return support::contents(host_.dir() + "/mirror.log"); }
+  std::string agent_log() const { return support::contents(host_.dir() + "/agent.log"); }
   CompletedProcess pool(std::vector<std::string> arguments) {
     arguments.insert(arguments.begin(), "pool");
     return run_pool(replicate_command(etcd_.addresses(), "host-b", arguments));
@@ -75,28 +75,28 @@ class Pool : public testing::Test {
   support::AgedVxenstored host_;
 };
 
-TEST_F(Pool, MirrorResumesAfterRestart) {
-  auto mirror = start_mirror();
-  ASSERT_TRUE(reaches_term(1)) << mirror_log();
-  mirror.kill9();
-  mirror = start_mirror();
-  ASSERT_TRUE(reaches_term(2)) << mirror_log();
-  mirror.signal(SIGTERM);
-  EXPECT_EQ(mirror.wait(support::kDefaultTimeout), 0) << mirror_log();
+TEST_F(Pool, AgentResumesAfterRestart) {
+  auto agent = start_agent();
+  ASSERT_TRUE(reaches_term(1)) << agent_log();
+  agent.kill9();
+  agent = start_agent();
+  ASSERT_TRUE(reaches_term(2)) << agent_log();
+  agent.signal(SIGTERM);
+  EXPECT_EQ(agent.wait(support::kDefaultTimeout), 0) << agent_log();
   EXPECT_THAT(pool({}).out, HasSubstr("stopped"));
 }
 
-TEST_F(Pool, MirrorRecoversFromEtcdOutageAndDataLoss) {
-  const auto mirror = start_mirror();
-  ASSERT_TRUE(reaches_term(1)) << mirror_log();
+TEST_F(Pool, AgentRecoversFromEtcdOutageAndDataLoss) {
+  const auto agent = start_agent();
+  ASSERT_TRUE(reaches_term(1)) << agent_log();
   etcd_.member(0).kill9();
   etcd_.restart(0);
   const replication::LeaderKey before = leader_key();
-  ASSERT_TRUE(eventually([&] { return leader_key() != before; })) << mirror_log();
+  ASSERT_TRUE(eventually([&] { return leader_key() != before; })) << agent_log();
   const auto client = etcd_.connect_with_retries();
   ASSERT_EQ(client->commit({.deleted_prefixes = {"/vxs/"}, .puts = {}}).outcome,
             replication::CommitResult::Outcome::kCommitted);
-  ASSERT_TRUE(reaches_term(2)) << mirror_log();
+  ASSERT_TRUE(reaches_term(2)) << agent_log();
 }
 
 // Regression test: when etcd was full, each successful read cleared the write error, so the error
@@ -105,25 +105,25 @@ TEST(FullEtcd, Bug_ReportsFullDatabaseAlthoughReadsSucceed) {
   EtcdCluster etcd(1, {"--quota-backend-bytes", "300000"});
   etcd.fill();
   const support::AgedVxenstored host({.parent_dir = "/dev/shm"});
-  const std::string log = host.dir() + "/mirror.log";
-  const auto mirror = start_replicate(etcd.addresses(), "host-a", {"mirror"}, log);
+  const std::string log = host.dir() + "/agent.log";
+  const auto agent = start_replicate(etcd.addresses(), "host-a", {"agent"}, log);
   EXPECT_TRUE(eventually([&] {
     const std::string text = support::contents(log);
     return text.find("database space exceeded") != std::string::npos;
   }));
 }
 
-TEST_F(Pool, RejectsSecondMirrorWithSameName) {
-  const auto mirror = start_mirror();
-  ASSERT_TRUE(eventually([&] { return pool({}).out.find(" mirroring ") != std::string::npos; }))
-      << mirror_log();
-  // Use a long interval, so that the second mirror sees a heartbeat from the first mirror in time.
+TEST_F(Pool, RejectsSecondAgentWithSameName) {
+  const auto agent = start_agent();
+  ASSERT_TRUE(eventually([&] { return pool({}).out.find(" up ") != std::string::npos; }))
+      << agent_log();
+  // Use a long interval, so that the second agent sees a heartbeat from the first agent in time.
   // After five of its own intervals without one, it would acquire the leader key instead of
   // failing.
   const CompletedProcess second =
-      run_program(replicate_command(etcd_.addresses(), "host-a", {"mirror", "--interval", "2s"}));
+      run_program(replicate_command(etcd_.addresses(), "host-a", {"agent", "--interval", "2s"}));
   EXPECT_EQ(second.exit_code, 1);
-  EXPECT_THAT(second.err, HasSubstr("store 'host-a' is already being mirrored by host-a"));
+  EXPECT_THAT(second.err, HasSubstr("the name 'host-a' is in use by another agent"));
 }
 
 TEST_F(Pool, BootstrapOverwritesOnlyWithReplace) {
@@ -254,7 +254,7 @@ TEST(ReplicateOptions, ReportsUsageErrors) {
   EXPECT_THAT(usage_error({"--etcd", "http://10.0.0.1", "pool"}), HasSubstr("use https"));
   EXPECT_THAT(usage_error({"pool", "vsm"}),
               HasSubstr("unknown command 'vsm': expected one of status, vms, watch"));
-  EXPECT_THAT(usage_error({}), HasSubstr("missing command: expected one of mirror, serve, pool"));
+  EXPECT_THAT(usage_error({}), HasSubstr("missing command: expected one of agent, serve, pool"));
   EXPECT_THAT(usage_error({"pool", "vms", "--hots"}),
               HasSubstr("unknown option '--hots'\nUsage: vxs pool vms [OPTIONS] [PATTERN]\n"));
   EXPECT_THAT(usage_error({"pool", "vms", "a", "b"}), HasSubstr("unexpected argument 'b'"));
@@ -273,7 +273,7 @@ TEST(ReplicateOptions, AppliesDropInsAndNamesThemInErrors) {
   std::ofstream(main_file) << "[replication]\netcd = ['http://127.0.0.1:1']\nvms = true\n";
   const auto error_with = [&](const std::string& text) {
     std::ofstream(drop_in) << text;
-    return run_program({"vxenstored-replicate", "--config", main_file, "mirror"}).err;
+    return run_program({"vxenstored-replicate", "--config", main_file, "agent"}).err;
   };
   EXPECT_THAT(error_with("replication.etcd = []\n"), HasSubstr("this host is not in a pool"));
   EXPECT_THAT(error_with("[replication]\netcd = []\nbudget = 1\n"),

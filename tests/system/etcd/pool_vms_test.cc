@@ -1,4 +1,4 @@
-// End-to-end tests of the pool's VM list: hosts on a fake machine, their mirrors, a real etcd, and
+// End-to-end tests of the pool's VM list: hosts on a fake machine, their agents, a real etcd, and
 // the output that administrators see.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -50,18 +50,18 @@ class PoolVms : public testing::Test {
     arguments.insert(arguments.begin(), "pool");
     return run_pool(replicate_command(etcd_.addresses(), "admin", arguments));
   }
-  // Starts the mirror for `host`, whose Xenstore daemon listens on `socket`.
-  ChildProcess start_mirror(const std::string& host, const std::string& socket) {
+  // Starts the agent for `host`, whose Xenstore daemon listens on `socket`.
+  ChildProcess start_agent(const std::string& host, const std::string& socket) {
     setenv("XENSTORED_PATH", socket.c_str(), 1);
-    auto mirror = start_replicate(etcd_.addresses(), host, {"mirror", "--interval", "100ms"},
-                                  dir_.path() + "/" + host);
+    auto agent = start_replicate(etcd_.addresses(), host, {"agent", "--interval", "100ms"},
+                                 dir_.path() + "/" + host);
     unsetenv("XENSTORED_PATH");
-    return mirror;
+    return agent;
   }
   std::string read_file(const std::string& name) const {
     return support::contents(dir_.path() + "/" + name);
   }
-  // Writes the keys that the host's mirror would have written, with a last heartbeat
+  // Writes the keys that the host's agent would have written, with a last heartbeat
   // `heartbeat_age` seconds ago.
   void put_host(const std::string& name, std::int64_t heartbeat_age,
                 const replication::VmEntry& vm) {
@@ -95,8 +95,8 @@ TEST_F(PoolVms, ListsVmsOnVxenstoredAndStockHosts) {
   WireClient toolstack_a(host_a.socket_path()), toolstack_b(host_b.socket_path());
   start_vm(machine_a.machine(), toolstack_a, 5, kWeb, "web-1");
   start_vm(machine_b.machine(), toolstack_b, 6, kDb, "db\x1b");
-  auto mirror_a = start_mirror("host-a", host_a.socket_path());
-  const auto mirror_b = start_mirror("host-b", host_b.socket_path());
+  auto agent_a = start_agent("host-a", host_a.socket_path());
+  const auto agent_b = start_agent("host-b", host_b.socket_path());
   const auto watch =
       start_replicate(etcd_.addresses(), "admin", {"pool", "watch"}, dir_.path() + "/watch");
   ASSERT_TRUE(eventually([&] {
@@ -117,8 +117,8 @@ TEST_F(PoolVms, ListsVmsOnVxenstoredAndStockHosts) {
   ASSERT_TRUE(eventually(
       [&] { return read_file("watch").find(R"("removed":true)") != std::string::npos; }));
   EXPECT_THAT(read_file("watch"), HasSubstr(kDb));
-  mirror_a.signal(SIGTERM);
-  EXPECT_EQ(mirror_a.wait(kDefaultTimeout), 0) << read_file("host-a");
+  agent_a.signal(SIGTERM);
+  EXPECT_EQ(agent_a.wait(kDefaultTimeout), 0) << read_file("host-a");
 }
 
 TEST_F(PoolVms, WarnsAboutDuplicateVmsAndUnreachableHosts) {
@@ -153,8 +153,8 @@ TEST_F(PoolVms, MigrationIsNeverReportedAsDuplicate) {
   put_host("host-a", kReachableAge, long_running_vm(kWeb, "web"));
   put_host("host-b", kReachableAge, long_running_vm(kWeb, "web"));
   EXPECT_EQ(pool({"vms"}).exit_code, 1);  // confirms that a duplicate would be detected
-  const auto mirror_a = start_mirror("host-a", host_a.socket_path());
-  const auto mirror_b = start_mirror("host-b", host_b.socket_path());
+  const auto agent_a = start_agent("host-a", host_a.socket_path());
+  const auto agent_b = start_agent("host-b", host_b.socket_path());
   const auto wait_for_names = [&](const std::string& a, const std::string& b) {
     const auto is_listed = [&](const std::string& host, const std::string& name) {
       return pool({"vms", "--host", host, name}).out.find(kWeb) != std::string::npos;
@@ -184,14 +184,14 @@ TEST_F(PoolVms, MigrationIsNeverReportedAsDuplicate) {
 TEST_F(PoolVms, ShowsXenstoreVersionAndReachability) {
   AgedVxenstored host_a;
   const StockDaemon host_b = StockDaemon::start_c(dir_.path());
-  const auto mirror_a = start_mirror("host-a", host_a.socket_path());
-  const auto mirror_b = start_mirror("host-b", host_b.socket_path());
+  const auto agent_a = start_agent("host-a", host_a.socket_path());
+  const auto agent_b = start_agent("host-b", host_b.socket_path());
   const std::string version{vxs::version()};
   const auto wait_for_output = [&](const std::string& text) {
     return eventually([&] { return pool({}).out.find(text) != std::string::npos; });
   };
-  ASSERT_TRUE(wait_for_output("  1 " + version + "\n")) << pool({}).out << read_file("host-a");
-  ASSERT_TRUE(wait_for_output("  1 -\n")) << pool({}).out << read_file("host-b");
+  ASSERT_TRUE(wait_for_output("  0  " + version + "\n")) << pool({}).out << read_file("host-a");
+  ASSERT_TRUE(wait_for_output("  0  -\n")) << pool({}).out << read_file("host-b");
   EXPECT_THAT(pool({}).out, Not(HasSubstr("Xenstore unreachable")));
   // The daemon hangs: its connections stay open, but it sends no replies.
   host_a.stop_daemon();

@@ -33,7 +33,7 @@ test('a VM on another host can be diagnosed, also after that host has died', asy
 
   await find('#views a', 'Hosts').click();
   await find('.hosts .note', 'etcd member').waitFor();
-  await find('tr', /host-b\s*mirroring/).waitFor();
+  await find('tr', /host-b\s*up/).waitFor();
   await assertAccessible(page);
   await find('.hosts tr', /web1\s*host-b/)
     .locator('a')

@@ -224,9 +224,9 @@ class OutputTest(unittest.TestCase):
                           f"lock-dir = '{self.dir}/locks'\n")
         options = ["--config", config]
         etcd.etcdctl("put", "/vxs/pool/member/host-a", f"address=127.0.0.1:{free_port() - 1}")
-        with Background(REPLICATE, *options, "mirror", env=self.env):
-            wait_until(lambda: any(line.get("state") == "mirroring" for line in
-                                   self.vxs("pool", options=options, may_be_empty=True)), "the mirror runs")
+        with Background(REPLICATE, *options, "agent", env=self.env):
+            wait_until(lambda: any(line.get("state") == "up" for line in
+                                   self.vxs("pool", options=options, may_be_empty=True)), "the agent runs")
             self.check_locks(options)
             self.vxs("status")
             etcd.etcdctl("put", "/vxs/pool/member/host-b", "address=127.0.0.1:1")
@@ -234,7 +234,7 @@ class OutputTest(unittest.TestCase):
             run(*copies, "--holders", "host-a")
             wait_until(lambda: "absent" in run(*copies, check=False).stdout, "the copy is listed")
             self.vxs("pool", "copies", options=options)
-        # This host has no Xen, so add a VM by hand now that the mirror has stopped.
+        # This host has no Xen, so add a VM by hand now that the agent has stopped.
         key = "/vxs/vm/host-a/11111111-2222-3333-4444-555555555555"
         vm = {"domid": 7, "name": "web1", "since": "2026-12-19T23:00:01Z"}
         etcd.etcdctl("put", key, json.dumps(vm))

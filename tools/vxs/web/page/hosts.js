@@ -15,17 +15,13 @@ const Table = ({ title, columns, children }) => html`
   </table>
 `;
 
-function StoreRow({ row }) {
+function HostRow({ row }) {
   const isSilent = row.state_text !== row.state;
   const downSince = row.xenstore_unreachable_since;
   return html`
     <tr class=${classes((isSilent || row.error) && 'bad')}>
       <td>
-        ${
-          row.host === null || row.host === row.store
-            ? html`<a data-row href=${routeUrl('timeline', { host: row.store })}>${row.store}</a>`
-            : html`${row.store} <small>HA store on ${row.host}, term ${row.term}</small>`
-        }
+        <a data-row href=${routeUrl('timeline', { host: row.store })}>${row.store}</a>
       </td>
       <td>
         <b>${row.state_text}</b>${' '}
@@ -40,11 +36,17 @@ function StoreRow({ row }) {
   `;
 }
 
+function describeHaStore(row) {
+  return `HA store '${row.store}': ${row.state_text} (${row.host}, term ${row.term})`;
+}
+
 function PoolStatus() {
   const { rows, error, isComplete } = useQuery('pool-status');
   const [stores, problems, [summary]] = ['pool_store/', 'pool_problem/', 'pool_summary/'].map(
     (kind) => rows.filter((row) => row.schema.startsWith(kind)),
   );
+  const hosts = stores.filter((row) => row.term === null);
+  const haStores = stores.filter((row) => row.term !== null);
   return html`
     ${
       summary &&
@@ -52,14 +54,15 @@ function PoolStatus() {
         <p class="note">${summary.message}. ${problems.length === 0 && 'No problems found.'}</p>
       `
     }
+    ${haStores.map((row) => html`<p class="note">${describeHaStore(row)}</p>`)}
     ${summary?.notice && html`<p class="note">${summary.notice}</p>`}
     ${problems.map((problem) => html`<${Problem} ...${problem} />`)}
     ${
-      stores.length === 0
+      hosts.length === 0
         ? html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No hosts." />`
         : html`
             <${Table} title="Hosts" columns=${['Host', 'State', 'Last seen', 'VMs', 'Version']}>
-              ${stores.map((row) => html`<${StoreRow} key=${row.store} row=${row} />`)}
+              ${hosts.map((row) => html`<${HostRow} key=${row.store} row=${row} />`)}
             <//>
           `
     }
