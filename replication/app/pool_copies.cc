@@ -117,7 +117,7 @@ void list_local_copies(const Options& options, bool json) {
   const client::CopyPaths paths{config->socket_path, config->copies_dir};
   print_copies_header(json);
   for (const std::string& host : paths.hosts()) {
-    CopyEntry copy = describe_copy(paths, host, false);
+    CopyEntry copy = describe_copy(paths, host);
     copy.is_stale =
         std::chrono::microseconds(copy.offer.state.age_us) > CopySet::kStaleAfterFailing;
     if (copy.exists()) print_copy(host, options.name, copy, true, json);
