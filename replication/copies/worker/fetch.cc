@@ -108,7 +108,7 @@ class Fetcher {
         Copy earlier(copy_.files().env(), earlier_path(copy_.files(), offered.first), copy_.log());
         VXS_TRY(earlier.open(""));
         earlier.record().max_bytes = (record_.max_bytes + 1) / 2;
-        const auto fetched = fetch(earlier, source, {.converges = true}, turn_);
+        const auto fetched = fetch(earlier, source, /*converges=*/true, turn_);
         VXS_TRY(earlier.save());
         VXS_TRY(copy_.maintain_earlier());
         if (!fetched && fetched.error().kind != Error::Kind::kRejected)
