@@ -6,6 +6,7 @@
 import pathlib
 import re
 import secrets
+import ssl
 import tempfile
 import time
 
@@ -15,8 +16,8 @@ CA_CERTIFICATE = "ca.pem"
 CA_KEY = "admin/ca.key"
 # etcd accepts only this common name from a peer. No host can have it, and it is not an etcd user.
 PEER_NAME = "vxs:etcd"
-CA_DAYS = 30 * 365
-CERTIFICATE_DAYS = 825
+DATE_FORMAT = "%Y%m%d%H%M%SZ"
+CA_SECONDS = 30 * 365 * 24 * 3600
 BACKDATE_SECONDS = 24 * 3600  # tolerates a machine whose clock is behind
 
 # Before OpenSSL 3.4, only `openssl ca` can backdate a certificate.
@@ -48,12 +49,20 @@ def _new_key():
     return run("openssl", "genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256")
 
 
+def _expiry(certificate):
+    """Returns the end of a certificate's validity, in UTC."""
+    line = run("openssl", "x509", "-noout", "-enddate", stdin=certificate)
+    return time.gmtime(ssl.cert_time_to_seconds(line.strip().removeprefix("notAfter=")))
+
+
 def _sign(name, key, extensions, ca=None):
     """Returns a certificate for `key`, which is self-signed unless `ca` has credentials."""
     files = {"config": CONFIG + extensions, "index": "", "serial": "01" + secrets.token_hex(16),
              "key": key, "ca.key": ca[CA_KEY] if ca else key,
              "ca.pem": ca[CA_CERTIFICATE] if ca else ""}
-    start = time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() - BACKDATE_SECONDS))
+    start = time.gmtime(time.time() - BACKDATE_SECONDS)
+    # A shorter life would stop all machines on the same day. Removing a user revokes its access.
+    end = _expiry(ca[CA_CERTIFICATE]) if ca else time.gmtime(time.time() + CA_SECONDS)
     with tempfile.TemporaryDirectory() as directory:
         for file, text in files.items():
             pathlib.Path(directory, file).write_text(text)
@@ -61,8 +70,8 @@ def _sign(name, key, extensions, ca=None):
             directory=directory)
         return run("openssl", "ca", "-batch", "-notext", "-config", "config", "-in", "request",
                    "-keyfile", "ca.key", *(["-cert", "ca.pem"] if ca else ["-selfsign"]),
-                   "-startdate", start, "-days", str(CERTIFICATE_DAYS if ca else CA_DAYS),
-                   directory=directory)
+                   "-startdate", time.strftime(DATE_FORMAT, start),
+                   "-enddate", time.strftime(DATE_FORMAT, end), directory=directory)
 
 
 def _issue(credentials, stem, name, alternative_name):

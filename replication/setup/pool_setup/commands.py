@@ -332,8 +332,7 @@ def remove(options):
 
 def renew(_options):
     machine = local_etcd_member()
-    plan = Plan(f"The certificates of {machine.name} are valid for "
-                f"{certificates.CERTIFICATE_DAYS} days.")
+    plan = Plan(f"The certificates of {machine.name} are valid for as long as the pool's CA.")
     # etcd and our services reload these files, so they need no restart.
     plan.add(f"replace the certificates in {local.DIRECTORY}", local.write_credentials,
              certificates.issue(machine, local.read_credentials(machine)))

@@ -77,6 +77,13 @@ class PoolTest(unittest.TestCase):
         self.add(admin, name, options)
         return self.machines[name].check(f"vxs pool join {name}.join")
 
+    def expect_one_expiry(self):
+        """All certificates last as long as the CA."""
+        dates = self.machines["host-a"].check(
+            f"find {POOL} -name '*.pem' -exec openssl x509 -noout -enddate -in {{}} ';'").splitlines()
+        self.assertEqual(dates, dates[:1] * 4)
+        self.assertGreater(int(dates[0].split()[-2]), 2050)
+
     def expect_voters(self, admin, count):
         admin.wait_for(f"{ROOT} member list", rf"\A(.*, started, .*, false\n){{{count}}}\Z")
 
@@ -150,7 +157,9 @@ class Guide(PoolTest):
 
         serial = f"{HOST_TLS} -connect 10.0.0.1:2379 2>/dev/null | openssl x509 -noout -serial"
         before = b.check(serial)
+        self.expect_one_expiry()
         self.follow("Renew the certificates")
+        self.expect_one_expiry()
         self.assertNotEqual(b.check(serial), before)
         self.follow("Back up the pool")
         self.assertEqual(b.check("stat -c %a pool.backup"), "600\n")
@@ -489,6 +498,7 @@ class Variants(PoolTest):
         a.refuses("vxs pool backup x", "expired.*vxs pool renew")
         self.follow("Renew the certificates")
         a.wait_for("vxs pool", "^host-a +up ")
+        self.expect_one_expiry()
 
 
 class Interruptions(PoolTest):
