@@ -29,9 +29,10 @@ Result<void> Forwarder::update(Leader& leader) {
   tunnels_->follow_leader(key.host, key.address, key.term);
   proxy_->set_leader(key.host, key.term);
   leader.set_leader_unreachable(tunnels_->is_leader_unreachable());
-  if (members_ == leader.members()) return {};
-  members_ = leader.members();
-  tunnels_->set_members(members_);
+  if (members_ != leader.members()) {
+    members_ = leader.members();
+    tunnels_->set_members(members_);
+  }
   const Member* const self = find_member(members_, leader.options().host);
   if (self == nullptr || self->address.empty()) return {};
   return tunnels_->listen(listen_.empty() ? self->address : listen_, !listen_.empty());

@@ -144,7 +144,7 @@ void add_serve(CLI::App& app, ParsedArgs& parsed) {
   serve
       ->add_option("--listen", options.listen,
                    "Accept other members only at this address (default:\n"
-                   "this member's port, on all interfaces)")
+                   "its registered address, if that is numeric and local)")
       ->type_name("HOST[:PORT]");
   add_duration(*serve, "--ttl", options.ttl, {500ms, 10min},
                "Fail over after this long without a heartbeat from the\nleader (default: 1.5s)");

@@ -19,9 +19,17 @@ void set_socket_option(const Descriptor& socket, int level, int name, int value)
   (void)::setsockopt(socket.get(), level, name, &value, sizeof value);
 }
 
-/// Returns an errno value on failure.
-Result<Descriptor, int> listen_tcp(const std::string& host, const std::string& port) {
+/// Returns the host in "HOST:PORT" or "[IPV6]:PORT".
+std::string host_part(const std::string& address) {
+  const std::size_t colon = address.rfind(':');
+  return address.starts_with('[') ? address.substr(1, colon - 2) : address.substr(0, colon);
+}
+
+/// `flags` is for getaddrinfo(). Returns an errno value on failure.
+Result<Descriptor, int> listen_tcp(const std::string& host, const std::string& port,
+                                   int flags = 0) {
   addrinfo hints{};
+  hints.ai_flags = flags;
   hints.ai_socktype = SOCK_STREAM;
   addrinfo* list = nullptr;
   if (::getaddrinfo(host.c_str(), port.c_str(), &hints, &list) != 0) {
@@ -41,12 +49,14 @@ Result<Descriptor, int> listen_tcp(const std::string& host, const std::string& p
 
 }  // namespace
 
+bool is_numeric_and_local(const std::string& address) {
+  const auto probe = listen_tcp(host_part(address), "0", AI_NUMERICHOST);
+  return probe || (probe.error() != EADDRNOTAVAIL && probe.error() != EAFNOSUPPORT);
+}
+
 Result<std::unique_ptr<TcpListener>> TcpListener::start(const std::string& address,
                                                         Handler handler) {
-  const std::size_t colon = address.rfind(':');
-  const std::string port = address.substr(colon + 1);
-  const std::string host =
-      address.starts_with('[') ? address.substr(1, colon - 2) : address.substr(0, colon);
+  const std::string host = host_part(address), port = address.substr(address.rfind(':') + 1);
   auto socket = listen_tcp(host.empty() ? "::" : host, port);
   // The kernel may lack IPv6.
   if (!socket && host.empty()) socket = listen_tcp("0.0.0.0", port);

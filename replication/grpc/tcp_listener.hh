@@ -11,6 +11,9 @@
 
 namespace vxs::replication {
 
+/// Returns whether the host in "HOST:PORT" is an IP address of this machine. Does not block.
+[[nodiscard]] bool is_numeric_and_local(const std::string& address);
+
 /// The peers are not authenticated, so a connection is closed immediately if half of the process's
 /// descriptors are in use. Accepting resumes after any error.
 class TcpListener {

@@ -243,8 +243,10 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
 
   Result<void> listen(std::string address, bool is_exact) override {
     VXS_TRY(check_encryption(options_.host, address));
-    // A host's own name often resolves to a loopback address.
-    if (!is_exact && !is_loopback(address)) address.erase(0, address.rfind(':'));
+    // A host's own name often resolves to a loopback address, and an IP address may be translated.
+    if (!is_exact && address != listen_address_ && !is_loopback(address) &&
+        !is_numeric_and_local(address))
+      address.erase(0, address.rfind(':'));
     if (listener_ && address == listen_address_) return {};
     listener_.reset();
     auto listener = TcpListener::start(address, [this](int listener_fd, Descriptor connection) {

@@ -37,8 +37,9 @@ class Tunnels {
  public:
   virtual ~Tunnels() = default;
   /// Accepts tunnels at `address` instead of at the previous one. Unless `is_exact` is set or it is
-  /// a loopback address, its port is opened on all interfaces. Fails if the port is in use, or with
-  /// Error::Kind::kInvalid if the address needs TLS.
+  /// an IP address of this machine, its port is opened on all interfaces. Repeat the call, because
+  /// the address may be assigned later. Fails if the port is in use, or with Error::Kind::kInvalid
+  /// if the address needs TLS.
   [[nodiscard]] virtual Result<void> listen(std::string address, bool is_exact) = 0;
   /// Sets the hosts that may connect, and closes the tunnels of all others.
   virtual void set_members(const std::vector<Member>& members) = 0;

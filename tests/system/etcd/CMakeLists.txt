@@ -24,6 +24,10 @@ vxs_add_test(pool_replace_ca
   PYTHON pool_guide_test.py NewCa
   RUNS simulated_host vxenstored-replicate)
 
+vxs_add_test(pool_ports
+  PYTHON pool_guide_test.py Ports
+  RUNS simulated_host vxenstored-replicate)
+
 # The hotplug script block-pool, and the wait for disk locks at boot.
 vxs_add_test(hotplug
   PYTHON hotplug_test.py

@@ -501,6 +501,26 @@ class Variants(PoolTest):
         self.expect_one_expiry()
 
 
+class Ports(PoolTest):
+    def test_services_listen_only_at_a_local_address(self):
+        a = self.boot("host-a")
+        self.follow("Create the pool")
+        a.check("systemctl enable --now vxenstored-ha")
+
+        def expect(*addresses):
+            a.wait_for("ss -Hltn | grep -o '[^ ]*:239[01] ' | sort -t: -k2 | xargs",
+                       "^" + re.escape("{}:2390 {}:2391".format(*addresses)) + "$")
+        expect("10.0.0.1", "10.0.0.1")
+        # An address that is translated, or has yet to be assigned.
+        a.check(f"{ROOT} put /vxs/pool/member/host-a 'address=10.0.1.1 etcd=yes'")
+        a.wait_for(r"ss -Hltn | grep -cE ' (\*|0.0.0.0):239[01] '", "^2$")
+        a.check("ip address add 10.0.1.1/24 dev eth0")
+        expect("10.0.1.1", "10.0.1.1")
+        a.check("""printf '[ha-store]\\nlisten = "0.0.0.0"' >/etc/vxenstored/vxenstored.d/20-listen.toml
+                   systemctl restart vxenstored-ha""")
+        expect("0.0.0.0", "10.0.1.1")
+
+
 class Interruptions(PoolTest):
     def complete(self, host, command, invariant=lambda: None):
         """Runs a command repeatedly, killing it one change later each time, until it succeeds."""
