@@ -6,6 +6,10 @@
 
 #include "replication/app/commands.hh"
 
+// LeakSanitizer defines this, and would call it from an exit handler.
+// NOLINTNEXTLINE(bugprone-reserved-identifier,readability-identifier-naming)
+extern "C" [[gnu::weak]] void __lsan_do_leak_check();
+
 namespace vxs::replication {
 namespace {
 
@@ -45,5 +49,10 @@ int main(int argc, char** argv) {
   setenv("PATH", extended_path.c_str(), 1);
   // gRPC logs several lines per connection attempt, and none of them explains the failure.
   setenv("GRPC_VERBOSITY", "NONE", 0);
-  return vxs::replication::run_command_line(argc, argv);
+  const int status = vxs::replication::run_command_line(argc, argv);
+  // Neither gRPC's threads nor those blocked in libxenstore can be joined. Skip the exit handlers
+  // and static destructors, which would free the state of OpenSSL and other libraries under them.
+  (void)std::fflush(nullptr);
+  if (__lsan_do_leak_check != nullptr) __lsan_do_leak_check();
+  std::_Exit(status);
 }

@@ -9,7 +9,7 @@ import signal
 import socket
 import unittest
 
-from programs import run, wait_until
+from programs import BUILD, ENVIRONMENT, run, wait_until
 from simulated_host import HOUR, MIB, has_exited
 from simulated_pool import SimulatedPool, skip_without_etcd
 from wire_client import TIMEOUT
@@ -168,6 +168,15 @@ class Copies(unittest.TestCase):
             wait_until(lambda: "is a witness" in witness.vxs("status", check=False).stdout, "the role is known")
             self.assertNotIn("daemon-down", witness.vxs("--json", "status", check=False).stdout)
             self.assertIn("daemon-down", host.vxs("--json", "status", check=False).stdout)
+
+    def test_exit(self):
+        """gRPC's threads are still running, so the libraries must not be finalised."""
+        traced = ENVIRONMENT | {"LD_DEBUG": "files"}
+        self.assertIn("calling fini", run("true", env=traced).stderr)
+        result = run(BUILD / "replication/vxenstored-replicate", "--config=/dev/null", "--etcd=http://127.0.0.1:1",
+                     "pool", "locks", check=False, env=traced)
+        self.assertIn("127.0.0.1:1", result.stderr)
+        self.assertNotRegex(result.stderr, "calling fini: .*libcrypto")
 
     def test_reinstallation(self):
         with pool_with_holders(1) as (pool, holder):
