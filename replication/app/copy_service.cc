@@ -21,6 +21,8 @@ constexpr int kMaxServingWorkers = 16;
 constexpr std::uint64_t kDefaultEtcdQuota = std::uint64_t{2} << 30;
 /// etcd keeps five log files of 64 MB, and allocates the next one in advance.
 constexpr std::uint64_t kEtcdLogBytes = std::uint64_t{384} << 20;
+/// A worker checks the free space before each pack, which can have this size.
+constexpr std::uint64_t kPackMarginBytes = std::uint64_t{256} << 20;
 
 Result<std::uint64_t> read_etcd_growth(const ClientOptions& options) {
   const auto etcd = VXS_TRY(connect(options));
@@ -195,8 +197,9 @@ Result<void> CopyService::plan_copies() {
                 .space = measure_copies(paths_, config, ha_history)};
   const std::optional<std::uint64_t> etcd_growth = get(&State::etcd_growth);
   if (!etcd_growth && plan.policy && !plan.policy->holders.empty()) return {};
-  plan.space.reserved_bytes += etcd_growth.value_or(0);
-  if (plan.policy && plan.policy->is_holder(options_.name)) {
+  plan.space.reserved_bytes += etcd_growth.value_or(0) + kPackMarginBytes;
+  const bool is_holder = plan.policy && plan.policy->is_holder(options_.name);
+  if (is_holder) {
     for (const auto& [host, copy] : copies_.inventory()) {
       if (copy.offer.sharing == Sharing::kShared && plan.policy->members.contains(host))
         plan.space.copies.try_emplace(host);
@@ -204,10 +207,12 @@ Result<void> CopyService::plan_copies() {
   }
   if (plan.policy && !plan.policy->holders.empty())
     (void)process::make_directory(paths_.run_directory(), process::kStateDirectoryMode);
-  copies_.set_plan(std::move(plan));
+  copies_.set_plan(plan);
   set(&State::local_hosts, paths_.hosts());
   for (const std::string& host : hosts_with_generation(paths_.directory)) copies_.add(host);
   for (const std::string& host : get(&State::local_hosts)) copies_.add(host);
+  if (is_holder && plan.space.is_low() && !plan.space.copies.empty())
+    return no_space_error(options_.name, plan.space);
   return {};
 }
 

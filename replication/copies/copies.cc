@@ -39,7 +39,7 @@ std::vector<std::string> copy_arguments(const char* command, const CopyOptions& 
           options.repository,
           "host=" + options.host,
           fmt::format("max-bytes={}", options.max_bytes),
-          fmt::format("frozen={:d}", options.is_frozen),
+          fmt::format("reserved-bytes={}", options.reserved_bytes),
           fmt::format("converges={:d}", options.converges),
           fmt::format("turn-ms={}", options.turn.count()),
           fmt::format("updated-us={}", record.updated_us),

@@ -68,8 +68,8 @@ struct CopyOptions {
   std::string run_directory{};  ///< See store::confirm_copy().
   std::string host{};           ///< For the repository's description.
   std::uint64_t max_bytes = 0;  ///< The allowance, including earlier copies; 0 means unlimited.
-  /// The disk is nearly full. follow() applies deletions, but fetches only in order to shrink.
-  bool is_frozen = false;
+  /// With less free space than this, follow() applies deletions, but fetches only to shrink.
+  std::uint64_t reserved_bytes = 0;
   /// For the HA store: discards the commits that the source does not have, instead of keeping an
   /// earlier copy. A history that has nothing in common with the source, or has records where the
   /// source has a gap, is still kept.

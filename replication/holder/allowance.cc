@@ -45,17 +45,15 @@ Allowance CopySpace::allowance(const std::string& host) const {
     others += usage.bytes;
   }
   std::ranges::sort(demands);
-  const std::uint64_t room = others + own.bytes + std::min(free_bytes, kUnlimitedBytes);
-  const std::uint64_t configured = limit == 0 ? kUnlimitedBytes : limit;
-  const std::uint64_t total = std::min(configured, room - std::min(room, reserved_bytes));
+  const std::uint64_t total = limit == 0 ? kUnlimitedBytes : limit;
+  const std::uint64_t entitled = coarsen(fair_share(demands, demand_of(own), total));
   // A copy grows into its share only once the others have vacated it.
   const std::uint64_t vacant = std::max(own.bytes, coarsen(total - std::min(total, others)));
-  const std::uint64_t share = std::min(coarsen(fair_share(demands, demand_of(own), total)), vacant);
+  const std::uint64_t share = std::min(entitled, vacant);
   // This must not be the copy's own size: a worker leaves a margin, so it would keep shrinking.
-  const std::uint64_t floor =
-      std::min(kProtectedCopyBytes, coarsen(fair_share(demands, demand_of(own), configured)));
+  const std::uint64_t floor = std::min(kProtectedCopyBytes, entitled);
   if (share < floor && store::retained_bytes(share) < own.bytes) return {floor, true};
-  return {share};
+  return {share, is_low()};
 }
 
 }  // namespace vxs::replication

@@ -7,13 +7,12 @@
 
 namespace vxs::replication {
 
-/// A shortage of free space does not shrink a copy below this, so that a disk that another program
-/// has filled does not cost a dead host's last changes.
+/// Other copies that exceed their shares do not shrink a copy below this.
 inline constexpr std::uint64_t kProtectedCopyBytes = std::uint64_t{16} << 20;
 
 struct Allowance {
   std::uint64_t bytes = 0;  ///< the size to which a copy may grow or must shrink, which can be 0
-  bool is_frozen = false;   ///< the space is reserved, so the copy may keep it but not grow
+  bool is_frozen = false;   ///< the copy may keep its contents, but not grow
 };
 
 struct CopySpace {
@@ -26,8 +25,9 @@ struct CopySpace {
   std::uint64_t free_bytes = 0;
   std::uint64_t reserved_bytes = 0;  ///< must remain free
 
+  [[nodiscard]] bool is_low() const { return free_bytes < reserved_bytes; }
   /// Each copy is entitled to an equal share, and the larger ones divide what the smaller ones
-  /// leave.
+  /// leave. Low space only freezes a copy, because a dead host cannot supply its changes again.
   [[nodiscard]] Allowance allowance(const std::string& host) const;
 };
 

@@ -120,7 +120,7 @@ CopySpace measure_copies(const client::CopyPaths& paths, const config::Config& c
   for (const std::string& history : {config.history_dir(), ha_history}) {
     if (::access(history.c_str(), F_OK) != 0 || file_system_of(history) != file_system) continue;
     const std::uint64_t limit = config.history_max_bytes(disk);
-    // The copies shrink ahead of a history that has no limit.
+    // The copies pause ahead of a history that has no limit.
     space.reserved_bytes +=
         limit == 0 ? KeepFree().bytes(disk) : limit - std::min(limit, size_of_packs(history));
   }

@@ -12,6 +12,8 @@
 namespace vxs::replication {
 namespace {
 
+constexpr std::uint64_t kWholeDisk = std::uint64_t{1} << 52;
+
 /// Returns the entries for `host` of the holders other than `self`, the most recent copy first.
 std::vector<std::pair<Member, CopyEntry>> copies_elsewhere(const CopySurvey& survey,
                                                            const std::string& host,
@@ -34,6 +36,15 @@ bool must_hold(const CopyPlan& plan, const std::string& self, const std::string&
 }
 
 }  // namespace
+
+tl::unexpected<Error> no_space_error(const std::string& machine, const CopySpace& space) {
+  return rejected(
+      fmt::format(
+          "{} has no space for copies of new changes: it reserves {} for etcd and its own data",
+          machine, format_size(space.reserved_bytes)),
+      "free some space, change copies-dir or copies-max-size, or run "
+      "'vxs pool copies --delete HOST' for a removed host");
+}
 
 Result<void> HostFollower::run_round(const CopyPlan& plan,
                                      std::optional<Clock::time_point> used_at) {
@@ -81,7 +92,7 @@ CopyOptions HostFollower::options(const CopyPlan& plan) const {
           .run_directory = context_.paths.run_directory(),
           .host = host_,
           .max_bytes = std::max<std::uint64_t>(allowance.bytes, 1),
-          .is_frozen = allowance.is_frozen};
+          .reserved_bytes = allowance.is_frozen ? kWholeDisk : plan.space.reserved_bytes};
 }
 
 bool HostFollower::has_directory() const { return ::access(repository_.c_str(), F_OK) == 0; }
@@ -171,12 +182,9 @@ Result<void> HostFollower::fetch(const CopyPlan& plan, const Member& peer,
                                  const SourceState& state) {
   const CopyOptions copy = options(plan);
   if (!check_copy(copy, state)) return {};
-  if (copy.max_bytes == 1) {
-    return rejected(
-        fmt::format("{} has no space for {}: it reserves {} for etcd and its own data",
-                    context_.name, copy.repository, format_size(plan.space.reserved_bytes)),
-        "free some space, or change copies-dir or copies-max-size");
-  }
+  // An existing copy still needs the source's deletions.
+  if (copy.max_bytes == 1 || (plan.space.is_low() && !has_directory()))
+    return no_space_error(context_.name, plan.space);
   if (const auto last = failures_.find(peer.name);
       last != failures_.end() && Clock::now() < last->second.retry_at) {
     return tl::unexpected(last->second.error);

@@ -27,6 +27,9 @@ struct CopyPlan {
   CopySpace space{};
 };
 
+[[nodiscard]] tl::unexpected<Error> no_space_error(const std::string& machine,
+                                                   const CopySpace& space);
+
 /// Not thread-safe.
 class HostFollower {
  public:

@@ -408,9 +408,7 @@ Result<void> Copy::maintain_earlier() {
     record.max_bytes = limit == 0 ? 0 : std::max<std::uint64_t>(left, 1);
     VXS_TRY(earlier.maintain());
     VXS_TRY(earlier.save());
-    // A full disk may be temporary, and the host cannot supply these changes again.
-    const bool is_protected = is_frozen_ && count == 0;
-    if (!earlier.epochs_.empty() && (limit == 0 || record.bytes <= left || is_protected) &&
+    if (!earlier.epochs_.empty() && (limit == 0 || record.bytes <= left) &&
         ++count <= kMaxEarlierCopies) {
       left -= std::min(left, record.bytes);
       continue;

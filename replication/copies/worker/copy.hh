@@ -21,9 +21,10 @@ using Deadline = std::chrono::steady_clock::time_point;
 /// Each method leaves a valid history, also if the process is killed in it. Error: kIo.
 class Copy {
  public:
-  /// Messages for the log are appended to `log`. For `is_frozen`, see CopyOptions.
-  Copy(Env& env, const std::string& path, std::vector<std::string>& log, bool is_frozen = false)
-      : files_(env, path, true), log_(log), is_frozen_(is_frozen) {}
+  /// Messages for the log are appended to `log`. For `reserved_bytes`, see CopyOptions.
+  Copy(Env& env, const std::string& path, std::vector<std::string>& log,
+       std::uint64_t reserved_bytes = 0)
+      : files_(env, path, true), log_(log), reserved_bytes_(reserved_bytes) {}
   Copy(const Copy&) = delete;
   Copy& operator=(const Copy&) = delete;
 
@@ -48,8 +49,7 @@ class Copy {
   [[nodiscard]] std::uint64_t own_bytes();
   /// The part of the allowance that the earlier copies leave; 0 means unlimited.
   [[nodiscard]] std::uint64_t own_allowance();
-  /// A frozen copy fetches only to replace an oversized epoch with its end.
-  [[nodiscard]] bool may_fetch() { return !is_frozen_ || own_bytes() > own_allowance(); }
+  [[nodiscard]] std::uint64_t reserved_bytes() const { return reserved_bytes_; }
 
   /// Moves `<stem>.pack` and `<stem>.idx` into an epoch.
   [[nodiscard]] Result<void> add_pack(const std::string& stem, EpochNumber epoch);
@@ -95,7 +95,7 @@ class Copy {
 
   RepositoryFiles files_;
   std::vector<std::string>& log_;
-  bool is_frozen_;
+  std::uint64_t reserved_bytes_;
   std::vector<std::string> removed_pins_;
   std::unique_ptr<ObjectStore> objects_;
   std::unique_ptr<PackCompactor> compactor_;

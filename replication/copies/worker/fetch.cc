@@ -38,10 +38,7 @@ class Fetcher {
     if (converges && is_current_ && !has_head()) record_.stamps.clear();
     if (record_.maintained_us == 0) record_.maintained_us = copy_.clock().system_us();
     if (standing != Standing::kUseless && !manifest_.epochs.empty()) {
-      if (!copy_.may_fetch()) {
-        return rejected("the remaining disk space is reserved for etcd and this machine's own data",
-                        "free some space, or change copies-dir");
-      }
+      VXS_TRY(check_space());
       record_.is_complete = false;
       std::erase(record_.stamps, manifest_.stamp);
       if (!VXS_TRY(fetch_all())) return {};
@@ -60,6 +57,16 @@ class Fetcher {
   }
   [[nodiscard]] bool has_head() const {
     return !copy_.epochs().empty() && copy_.epochs().back().end.heads == manifest_.head.heads;
+  }
+
+  /// Fails if `bytes` more would use the reserve. An oversized copy must fetch in order to shrink.
+  Result<void> check_space(std::uint64_t bytes = 0) {
+    const bool is_oversized = record_.max_bytes != 0 && copy_.own_bytes() > copy_.own_allowance();
+    if (is_oversized ||
+        copy_.files().env().space(copy_.files().path()).free >= copy_.reserved_bytes() + bytes)
+      return {};
+    return with_hint(io_error("the copy is paused for lack of space", ENOSPC),
+                     "free some, or run 'vxs pool copies --delete HOST' for a removed host");
   }
 
   void take_settings() {
@@ -105,7 +112,8 @@ class Fetcher {
       if (std::ranges::any_of(progress_.earlier, is_same)) continue;
       if (own.contains(offered.first) || std::ranges::none_of(own, is_same)) {
         Source source = VXS_TRY(source_.open_earlier(offered.first));
-        Copy earlier(copy_.files().env(), earlier_path(copy_.files(), offered.first), copy_.log());
+        Copy earlier(copy_.files().env(), earlier_path(copy_.files(), offered.first), copy_.log(),
+                     copy_.reserved_bytes());
         VXS_TRY(earlier.open(""));
         earlier.record().max_bytes = (record_.max_bytes + 1) / 2;
         const auto fetched = fetch(earlier, source, /*converges=*/true, turn_);
@@ -180,7 +188,8 @@ class Fetcher {
         progress_.failures[offered.number] >= kMaxFailures)
       return true;
     auto result = fetch_epoch(offered, deadline);
-    if (!result && result.error().code != EPIPE) ++progress_.failures[offered.number];
+    if (!result && result.error().code != EPIPE && result.error().code != ENOSPC)
+      ++progress_.failures[offered.number];
     return result;
   }
 
@@ -200,7 +209,8 @@ class Fetcher {
       return replaces ? Step::kRestart : Step::kExtend;
     }
     const bool can_grow = is_trimmed(*own) && !is_trimmed(offered) && trims_ == 0 && is_current_ &&
-                          (allowance == 0 || allowance / 2 > offered_size);
+                          (allowance == 0 || allowance / 2 > offered_size) &&
+                          check_space(offered_size);
     const bool is_cut_off = is_trimmed(offered) && offered.start.seq > own->end.seq;
     if (can_grow || (is_cut_off && is_newest)) return Step::kRestart;
     if (own->end.heads == offered.end.heads) return Step::kNone;
@@ -233,7 +243,7 @@ class Fetcher {
         allowance / 5 <= progress_.unfit[offered.number] / 4) {
       if (copy_.own_bytes() > allowance) VXS_TRY(drop_up_to(offered));
       return rejected(fmt::format("the newest tree does not fit into {}", format_size(allowance)),
-                      "raise copies-max-size or free disk space");
+                      "raise copies-max-size");
     }
     const std::uint64_t size =
         std::max(copy_.sizes()[offered.number], manifest_.sizes.at(offered.number));
@@ -246,11 +256,9 @@ class Fetcher {
   }
 
   /// Replaces the epoch and all older ones with the commits after `part`. The source may die at any
-  /// time, so nothing is dropped before they have arrived, unless the disk cannot hold both.
+  /// time, so nothing is dropped before they have arrived.
   Result<void> restart(Epoch part, const Epoch& offered) {
     const std::uint64_t allowance = copy_.own_allowance();
-    const std::uint64_t needed = std::min(allowance / 2, manifest_.sizes.at(offered.number));
-    if (copy_.files().env().space(copy_.files().path()).free < needed) VXS_TRY(drop_up_to(offered));
     return copy_.with_staging([&](Copy& staging) -> Result<void> {
       do {
         part = VXS_TRY(fetch_slice(staging, part));
@@ -273,6 +281,7 @@ class Fetcher {
   }
 
   Result<Epoch> fetch_slice(Copy& target, const Epoch& part) {
+    VXS_TRY(check_space());
     std::uint64_t& commits = progress_.slice_commits;
     auto longer = source_.fetch_slice(target, part, commits);
     if (!longer) {

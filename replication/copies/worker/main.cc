@@ -61,7 +61,7 @@ Result<void> run_command(std::string_view command, const Workplace& place, const
     if (!started) log.push_back(started.error().text());
   }
   const auto env = make_posix_env();
-  Copy copy(*env, place.repository, log, arguments.number("frozen") != 0);
+  Copy copy(*env, place.repository, log, arguments.count("reserved-bytes"));
   VXS_TRY(copy.open(arguments.word("host")));
   CopyRecord& record = copy.record();
   if (record.updated_us == arguments.number("updated-us"))

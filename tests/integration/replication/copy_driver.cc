@@ -29,7 +29,7 @@ Result<void> drive(const std::string& copy, std::map<std::string, std::string> v
   CopyOptions options{.repository = copy,
                       .run_directory = values["run"],
                       .max_bytes = static_cast<std::uint64_t>(number("max_bytes")),
-                      .is_frozen = number("frozen") != 0,
+                      .reserved_bytes = static_cast<std::uint64_t>(number("reserved")),
                       .converges = number("converges") != 0,
                       .turn = std::chrono::milliseconds(number("turn"))};
   const std::string source = values["source"];

@@ -357,15 +357,18 @@ class Limits(CopyTest):
         self.converge()
         self.assertEqual(self.copy.earlier() + reader.earlier(), [])
 
-    def test_full_disk_keeps_the_end_of_an_earlier_copy(self):
+    def test_full_disk_deletes_only_what_exceeds_the_limit(self):
         self.start()
         self.host.work(300, 2000)
         self.converge()
         self.host.reinstall()
         self.converge()
-        self.copy.maintain(max_bytes=200 * KIB, frozen=1)
-        self.assertEqual(len(self.copy.earlier()), 1)
-        self.copy.maintain(max_bytes=200 * KIB)
+        packs = self.copy.packs()
+        self.host.work()
+        self.assertIn("copies --delete", self.copy.error(self.host, reserved=1 << 50))
+        self.copy.maintain(reserved=1 << 50)
+        self.assertEqual((self.copy.packs(), len(self.copy.earlier())), (packs, 1))
+        self.copy.maintain(max_bytes=200 * KIB, reserved=1 << 50)
         self.assertEqual(self.copy.earlier(), [])
 
     def test_max_age_applies_without_the_host(self):

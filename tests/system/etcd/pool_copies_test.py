@@ -213,6 +213,8 @@ class Copies(unittest.TestCase):
     def test_full_disk(self):
         with pool_with_holders(1) as (pool, holder):
             dead, live = pool.add("dead", runs_etcd=False, aged=False), pool.add("live", runs_etcd=False, aged=False)
+            for _ in range(5000):  # about 20 MiB
+                dead.write("/filler", os.urandom(4000).decode("latin-1"))
             for host in dead, live:
                 note(host, "evidence", holder)
                 host.vxs("redact", "--yes", "/nothing")  # ends the epoch
@@ -225,7 +227,9 @@ class Copies(unittest.TestCase):
             live.vxs("redact", "--yes", "/licence")
             note(live, "no-room")
             wait_until(lambda: not stores(copy_of(live, holder), "hunter2"), "the value is redacted")
-            wait_for_fetch(live, holder, "space")
+            wait_for_fetch(live, holder, "copies --delete")
+            wait_until(lambda: "copies --delete" in holder.vxs("status", "--json", check=False).stdout, "it is reported")
+            self.assertEqual(git(copy_of(dead, holder), "rev-list", "main"), git(dead.history, "rev-list", "main"))
             for host in dead, live:
                 self.assertTrue(stores(copy_of(host, holder), "evidence"))
             self.assertFalse(stores(copy_of(live, holder), "no-room"))

@@ -31,31 +31,33 @@ TEST(CopyAllowance, HostWithoutACopyLeavesRoomForABurst) {
   EXPECT_GT(space.allowance("small").bytes, 400 * kCopyMiB);
 }
 
-TEST(CopyAllowance, FullDiskStopsGrowthButKeepsTheLastChanges) {
-  const CopySpace space{
+TEST(CopyAllowance, FullDiskStopsGrowthButDeletesNothing) {
+  const CopySpace full{
       .copies = {{"large", {500 * kCopyMiB, 500 * kCopyMiB}}, {"small", {kCopyMiB, kCopyMiB}}},
+      .limit = 2000 * kCopyMiB,
       .reserved_bytes = 2000 * kCopyMiB};
-  EXPECT_EQ(space.allowance("large").bytes, kProtectedCopyBytes);
-  EXPECT_EQ(space.allowance("small").bytes, kProtectedCopyBytes);
-  EXPECT_TRUE(space.allowance("small").is_frozen);
-  EXPECT_EQ(space.allowance("new").bytes, 0U);
+  CopySpace roomy = full;
+  roomy.free_bytes = ~std::uint64_t{0};
+  for (const char* host : {"large", "small", "new"}) {
+    EXPECT_EQ(full.allowance(host).bytes, roomy.allowance(host).bytes);
+    EXPECT_TRUE(full.allowance(host).is_frozen);
+    EXPECT_FALSE(roomy.allowance(host).is_frozen);
+  }
 }
 
-TEST(CopyAllowance, CopiesSettleWithinTheLimitAndTheReserve) {
+TEST(CopyAllowance, CopiesSettleWithinTheLimit) {
   for (unsigned seed = 0; seed < 200; ++seed) {
     std::mt19937_64 random(seed);
-    CopySpace space{.limit = (64 + random() % 4000) * kCopyMiB, .reserved_bytes = 3000 * kCopyMiB};
-    const std::uint64_t disk = (3500 + random() % 4000) * kCopyMiB;
+    CopySpace space{.limit = (64 + random() % 4000) * kCopyMiB};
     std::uint64_t used = 0;
     for (int round = 0; round < 15; ++round) {
       if (round < 10) space.copies[std::to_string(round)].wanted_bytes = kCopyMiB << random() % 13;
       for (auto& [host, copy] : space.copies) {
-        space.free_bytes = disk - used;
         const auto [allowed, is_frozen] = space.allowance(host);
         const std::uint64_t bytes = std::min(is_frozen ? copy.bytes : copy.wanted_bytes, allowed);
         ASSERT_TRUE(round < 13 || (bytes == copy.bytes && bytes != 0)) << seed;
         used += bytes - std::exchange(copy.bytes, bytes);
-        ASSERT_LE(used, std::min(space.limit, disk - space.reserved_bytes)) << seed;
+        ASSERT_LE(used, space.limit) << seed;
       }
     }
   }
