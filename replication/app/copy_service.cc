@@ -82,6 +82,33 @@ bool CopyService::is_witness() const {
   return state_.policy && state_.policy->is_witness(options_.name);
 }
 
+void CopyService::wait_for_holders(const std::stop_token& stop) {
+  const Clock::time_point start = Clock::now();
+  CopyPolicy pending = get(&State::policy).value_or(CopyPolicy());
+  std::erase_if(pending.holders,
+                [&](const Member& holder) { return holder.name == options_.name; });
+  if (pending.holders.empty()) return;
+  const std::uint64_t seq = own_.publish(paths_.daemon_socket);
+  const Offer offer = own_.describe(get(&State::config)).offer;
+  if (offer.sharing != Sharing::kShared || offer.state.stamp.empty()) return;
+  while (!pending.holders.empty()) {
+    // This also gives the VM list, which lags by up to a second, the time to catch up.
+    std::this_thread::sleep_for(std::chrono::seconds(1));
+    CopySurvey survey = survey_copies(pending, std::bind_front(&CopyService::open, this), stop);
+    if (stop.stop_requested()) break;
+    std::erase_if(pending.holders, [&](const Member& holder) {
+      Result<Inventory>& inventory = survey.inventories.at(holder.name);
+      if (!inventory) return true;
+      // Only the age covers redactions and pins, which add no record.
+      const CopyEntry& copy = (*inventory)[options_.name];
+      const std::chrono::microseconds age(copy.offer.state.age_us);
+      return copy.seq >= seq && age.count() >= 0 && survey.started_at - age >= start;
+    });
+  }
+  for (const Member& holder : pending.holders)
+    spdlog::warn("the copy on {} may lack this host's last changes", holder.name);
+}
+
 void CopyService::repeat(std::size_t number, Task task) {
   std::unique_lock lock(mutex_);
   // Each task needs a first result of the one before it.

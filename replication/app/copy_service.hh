@@ -34,6 +34,8 @@ class CopyService {
   void wait_for_etcd(std::chrono::milliseconds timeout) const;
   /// Returns false until etcd has been read.
   [[nodiscard]] bool is_witness() const;
+  /// Waits until each reachable holder has this host's changes so far, or until `stop`.
+  void wait_for_holders(const std::stop_token& stop);
 
  private:
   using Clock = std::chrono::steady_clock;

@@ -3,9 +3,11 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <cstdlib>
 #include <filesystem>
 #include <optional>
+#include <thread>
 
 #include "daemon/logging/log.hh"
 #include "daemon/logging/spdlog.hh"
@@ -21,26 +23,30 @@ namespace {
 
 /// A mirror is considered abandoned after this many intervals without a heartbeat.
 constexpr int kTtlIntervals = 5;
-/// Time allowed for uploading the remaining changes during a clean shutdown.
+/// A clean shutdown waits for the holders to fetch the history, and then for etcd to take the VM
+/// list. Together, these must stay below the unit's TimeoutStopSec.
+constexpr Time kFinalCopyTimeout = std::chrono::seconds(7);
 constexpr Time kFinalUploadTimeout = std::chrono::seconds(5);
 /// A thread that waits for a hung disk must not keep the service from being restarted.
 constexpr unsigned kExitTimeoutSeconds = 60;
 
 class MirrorHost final : public Host {
  public:
-  MirrorHost(Mirror& mirror, const Signals& signals, VmPublisher* vms, const CopyService& copies)
+  MirrorHost(Mirror& mirror, const Signals& signals, VmPublisher* vms, CopyService& copies)
       : mirror_(mirror), signals_(signals), vms_(vms), copies_(copies) {}
 
-  [[nodiscard]] bool is_shutting_down() const { return shutdown_deadline_ != Time::max(); }
+  [[nodiscard]] bool is_shutting_down() const { return final_copy_.joinable(); }
 
   void process_events(Time deadline) override {
     if (mirror_.is_active() && !std::exchange(is_mirroring_, true))
       spdlog::info("publishing this host's heartbeat to etcd");
+    if (is_shutting_down()) deadline = std::min(deadline, now() + std::chrono::milliseconds(20));
     // poll() ignores negative descriptors.
     wait_readable({signals_.fd(), vms_ == nullptr ? -1 : vms_->fd()}, deadline);
     if (vms_ != nullptr) vms_->step(mirror_);
-    if (signals_.consume()) {
-      spdlog::info("shutting down");
+    if (signals_.consume() && !is_shutting_down()) begin_shutdown();
+    if (is_copied_ || now() >= copy_deadline_) {
+      final_copy_.request_stop();
       mirror_.resign();
       shutdown_deadline_ = std::min(shutdown_deadline_, now() + kFinalUploadTimeout);
     }
@@ -52,17 +58,29 @@ class MirrorHost final : public Host {
   }
 
  private:
+  /// The heartbeats continue during the wait.
+  void begin_shutdown() {
+    spdlog::info("shutting down");
+    copy_deadline_ = now() + kFinalCopyTimeout;
+    final_copy_ = std::jthread([this](const std::stop_token& stop) {
+      copies_.wait_for_holders(stop);
+      is_copied_ = true;
+    });
+  }
+
   Mirror& mirror_;
   const Signals& signals_;
   VmPublisher* const vms_;
-  const CopyService& copies_;
+  CopyService& copies_;
   bool is_mirroring_ = false;
-  Time shutdown_deadline_ = Time::max();
+  Time copy_deadline_ = Time::max(), shutdown_deadline_ = Time::max();
+  std::atomic<bool> is_copied_ = false;
+  std::jthread final_copy_;
 };
 
 /// Returns true after a signal, and false if this machine turns out to be a witness.
 Result<bool> run_host(Context& context, const MirrorOptions& options, const std::string& socket,
-                      const CopyService& copies) {
+                      CopyService& copies) {
   const auto env = make_posix_env();
   Mirror mirror({.store = context.options.name,
                  .host = context.options.name,
@@ -79,7 +97,7 @@ Result<bool> run_host(Context& context, const MirrorOptions& options, const std:
 
 Result<void> run_services(Context& context, const MirrorOptions& options,
                           const config::Config& daemon) {
-  const CopyService copies(context.options, daemon);
+  CopyService copies(context.options, daemon);
   const PoolMonitor monitor(context.options, options.vms, daemon.socket_path, copies);
   copies.wait_for_etcd(options.interval);
   Result<bool> is_finished = false;

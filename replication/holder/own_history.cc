@@ -30,6 +30,14 @@ void OwnHistory::sample(const std::string& socket) {
   }
 }
 
+std::uint64_t OwnHistory::publish(const std::string& socket) {
+  const std::uint64_t seq = read_daemon_status(socket).value_or(client::Status()).seq.value_or(0);
+  const std::scoped_lock lock(mutex_);
+  sampled_at_ = {};
+  sample(socket);
+  return seq;
+}
+
 OwnHistory::Description OwnHistory::describe(const config::Config& config) {
   if (!config.share_history || config.history_storage == config::HistoryStorage::kMemory)
     return {{.sharing = Sharing::kOptedOut}, {}};

@@ -18,6 +18,8 @@ class OwnHistory {
   };
   /// Waits for at most about three seconds, unless the disk hangs.
   [[nodiscard]] Description describe(const config::Config& config);
+  /// Has the daemon publish its changes now. Returns its newest record, or 0 if that is unknown.
+  [[nodiscard]] std::uint64_t publish(const std::string& socket);
 
  private:
   void sample(const std::string& socket);

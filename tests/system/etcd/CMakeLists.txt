@@ -49,7 +49,7 @@ endforeach()
 
 # The copies of the hosts' histories.
 foreach(case dead_host absent_holder reinstallation size_limit full_disk membership hung_transfer
-             cut_off_from_etcd max_age memory faults only_a_host_needs_a_daemon exit)
+             cut_off_from_etcd max_age memory faults only_a_host_needs_a_daemon exit shutdown)
   vxs_add_test(pool_copies_${case}
     PYTHON pool_copies_test.py Copies.test_${case}
     RUNS simulated_host vxenstored-copy vxenstored-replicate)

@@ -169,6 +169,24 @@ class Copies(unittest.TestCase):
             self.assertNotIn("daemon-down", witness.vxs("--json", "status", check=False).stdout)
             self.assertIn("daemon-down", host.vxs("--json", "status", check=False).stdout)
 
+    def test_shutdown(self):
+        with pool_with_holders(2) as (pool, holder, failing):
+            a = pool.add("host-a", runs_etcd=False, aged=False)
+            a.write("/licence", "hunter2")
+            note(a, "first", holder, failing)
+            a.vxs("redact", "--yes", "/licence")
+            a.stop()
+            for machine in holder, failing:
+                self.assertFalse(stores(copy_of(a, machine), "hunter2"))
+            restart_with_git(failing, "exit 127")
+            a.start()
+            note(a, "second", holder)
+            note(a, "last-words")
+            a.stop()
+            self.assertTrue(has_value(copy_of(a, holder), "last-words"))
+            self.assertIn("the copy on holder-1 may lack", a.log())
+            self.assertNotIn("the copy on holder-0 may lack", a.log())
+
     def test_exit(self):
         """gRPC's threads are still running, so the libraries must not be finalised."""
         traced = ENVIRONMENT | {"LD_DEBUG": "files"}
