@@ -89,6 +89,16 @@ std::vector<std::string> hosts_with_history(const CopyPaths& paths) {
   return {names.begin(), names.end()};
 }
 
+RemovedHosts removed_hosts(const CopyPaths& paths) {
+  const std::string reply = call_copy_service(paths, CopyPacket::kRemoved, "", {}).value_or("");
+  RemovedHosts hosts;
+  for (std::string_view line : split_lines(reply)) {
+    if (line == "all replied") hosts.is_complete = true;
+    if (consume_prefix(line, "removed ")) hosts.names.emplace_back(line);
+  }
+  return hosts;
+}
+
 Result<std::vector<std::string>> hosts_without_vm(const CopyPaths& paths, const std::string& vm) {
   const std::string reply = VXS_TRY(call_copy_service(paths, CopyPacket::kSearch, vm, {}));
   const auto names = split_lines(reply);

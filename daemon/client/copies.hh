@@ -48,11 +48,19 @@ struct HostCopy {
 [[nodiscard]] Result<std::vector<std::string>> hosts_without_vm(const CopyPaths& paths,
                                                                 const std::string& vm);
 
+struct RemovedHosts {
+  std::vector<std::string> names;
+  bool is_complete = false;  ///< the service and every holder have replied
+};
+/// Returns the former members of which a holder or this machine has a copy. Can take ten seconds.
+[[nodiscard]] RemovedHosts removed_hosts(const CopyPaths& paths);
+
 /// The first byte of a packet on the service's SOCK_SEQPACKET socket. The rest is text.
 enum class CopyPacket : char {
   kFetch = 'f',     ///< request: a host's name
   kHosts = 'h',     ///< request: empty
   kSearch = 's',    ///< request: a VM
+  kRemoved = 'r',   ///< request: empty; the reply has the lines "removed NAME" and "all replied"
   kProgress = 'p',  ///< reply: a line for the user
   kDone = 'd',      ///< last reply: for kHosts and kSearch, one name per line
   kFailed = 'e',    ///< last reply: the cause, a newline and a hint

@@ -34,6 +34,11 @@ Result<std::uint64_t> read_etcd_growth(const ClientOptions& options) {
   return quota + kEtcdLogBytes;
 }
 
+bool have_all_replied(const CopySurvey& survey) {
+  return std::ranges::all_of(survey.inventories,
+                             [](const auto& holder) { return holder.second.has_value(); });
+}
+
 bool has_earlier_history(const CopySurvey& survey, const std::string& host) {
   return std::ranges::any_of(survey.inventories, [&](const auto& holder) {
     return holder.second && holder.second->contains(host) && holder.second->at(host).earlier != 0;
@@ -197,8 +202,7 @@ Result<void> CopyService::survey_holders() {
   const bool is_holder = policy->is_holder(options_.name);
   const CopySurvey last = get(&State::survey);
   if (is_holder || last.policy.holders != policy->holders ||
-      Clock::now() >= last.started_at + kQuietSurveyInterval ||
-      std::ranges::any_of(last.inventories, [](const auto& entry) { return !entry.second; })) {
+      Clock::now() >= last.started_at + kQuietSurveyInterval || !have_all_replied(last)) {
     set(&State::survey,
         survey_copies(*policy, std::bind_front(&CopyService::open, this), stop_.get_token()));
   }
@@ -314,6 +318,17 @@ Result<std::string> CopyService::search_copies(const std::string& vm) {
   return hosts;
 }
 
+std::string CopyService::list_removed(const CopyPolicy& policy) {
+  const CopySurvey survey =
+      survey_copies(policy, std::bind_front(&CopyService::open, this), stop_.get_token());
+  set(&State::survey, survey);
+  std::string reply;
+  for (const std::string& host : known_hosts()) {
+    if (!policy.members.contains(host)) reply += fmt::format("removed {}\n", host);
+  }
+  return have_all_replied(survey) ? reply + "all replied\n" : reply;
+}
+
 Result<void> CopyService::answer_queries() {
   return serve_queries(paths_.service_socket(), std::bind_front(&CopyService::answer, this),
                        stop_.get_token());
@@ -329,6 +344,7 @@ Result<std::string> CopyService::answer(client::CopyPacket request, const std::s
     if (was_reinstalled) hosts.insert(options_.name + "~1");
     return fmt::to_string(fmt::join(hosts, "\n"));
   }
+  if (request == client::CopyPacket::kRemoved) return list_removed(policy);
   if (policy.holders.empty()) return no_holders_error();
   if (request == client::CopyPacket::kFetch) {
     if (const auto hosts = known_hosts(); !hosts.contains(argument)) {

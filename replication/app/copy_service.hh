@@ -77,6 +77,7 @@ class CopyService {
   Result<Upstream> serve(std::string_view request);
   Result<Upstream> serve_fetch(const std::string& host);
   Result<std::string> search_copies(const std::string& vm);
+  std::string list_removed(const CopyPolicy& policy);
   Result<std::string> answer(client::CopyPacket request, const std::string& argument,
                              const QueryProgress& progress);
 

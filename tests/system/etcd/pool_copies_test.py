@@ -210,6 +210,8 @@ class Copies(unittest.TestCase):
             note(a, "later", newcomer)
             earlier = copy_of(a, newcomer) / "vxenstored/earlier"
             wait_until(lambda: any(has_value(path, "old-system") for path in earlier.glob("*")), "both have arrived")
+            self.assertIn("'--host host-a~1'", a.vxs("redact", "--dry-run", "/note").stdout)
+            self.assertIn("has a match", a.vxs("--host", "host-a~1", "redact", "--dry-run", "/note").stdout)
 
     def test_size_limit(self):
         with pool_with_holders(1) as (pool, holder):
@@ -263,6 +265,10 @@ class Copies(unittest.TestCase):
             pool.remove("host-b")
             wait_for_state(b, holder, "removed")
             wait_for_fetch(a, b, "must be a member")
+            # host-b could be a former name of host-a.
+            wait_until(lambda: "copies --delete host-b" in a.vxs("redact", "--dry-run").stdout, "the copy is named")
+            self.assertNotRegex(a.vxs("redact", "--dry-run").stdout, "--delete host-a|could be listed")
+            self.assertIn("copies --delete host-b", a.vxs("--host", "host-b", "redact", "--yes", check=False).stderr)
             note(a, "confidential", holder)
             # host-a now answers at the address of a new member.
             pool.etcdctl("put", "/vxs/pool/member/host-c", f"address={a.address}")
@@ -270,6 +276,8 @@ class Copies(unittest.TestCase):
             self.assertFalse((holder.copies / "host-c.git").exists())
             self.assertFalse(stores(copy_of(a, b), "confidential"))
             self.assertIn("not a member", query(holder, "f../history"))
+            holder.cut_power()
+            self.assertIn("could be listed", a.vxs("redact", "--dry-run").stdout)
 
     def test_cut_off_from_etcd(self):
         with pool_with_holders(1) as (pool, holder):

@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/client/copies.hh"
 #include "daemon/config/config.hh"
 #include "protocol/path_glob.hh"
 #include "store/base/byte_size.hh"
@@ -24,6 +25,7 @@
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/history_command.hh"
 #include "tools/vxs/health/history_reach.hh"
 
@@ -46,7 +48,8 @@ constexpr const char* kCompletionMessage =
     "  other paths  copies of a value in nodes that do not match: '{vxs} log --value TEXT' finds "
     "them\n"
     "  clones       and backups of the history: delete them, and clone again\n"
-    "  pool copies  until each machine's next fetch; a removed machine keeps its copies\n"
+    "  pool copies  until each machine's next fetch; a removed machine keeps its copies, and\n"
+    "               copies under a former name of this host are not redacted\n"
     "  archives     delete the branches that contain it, then run 'git gc --prune=now'\n"
     "  other files  trace files, exports, reports, poison requests and replicas in etcd\n";
 
@@ -76,6 +79,37 @@ Result<void> check_same_release(std::string_view daemon_version) {
                    "update the daemon with 'vxenstored-enable' first, or specify a path");
 }
 
+/// Describes the effect on the pool's copies of histories that this host cannot scan.
+std::string describe_pool_copies(const CommonOptions& common, const Location& location) {
+  if (!location.is_in_pool || !location.is_own_history || read_ha_member(location.socket))
+    return {};
+  const std::string vxs = command_prefix(common, Subject::kPool);
+  std::string text = fmt::format(
+      "If this host was reinstalled, the pool's copies of its earlier histories ({0}~1, ...)\n"
+      "also lose every epoch that may have a match, with all its changes.\n",
+      location.host_name);
+  const client::CopyPaths paths{location.socket, location.copies_dir};
+  const client::RemovedHosts removed = client::removed_hosts(paths);
+  if (std::ranges::count(client::hosts_with_history(paths), location.host_name + "~1") != 0) {
+    text += fmt::format("To list those epochs, add '--host {}~1' to a run with --dry-run.\n",
+                        location.host_name);
+  }
+  if (!removed.names.empty()) {
+    text +=
+        "The copies of removed hosts are not redacted. If one has a former name of this host,\n"
+        "delete it with its command, on a machine that runs etcd:\n";
+  }
+  for (const std::string& host : removed.names)
+    text += fmt::format("  {} pool copies --delete {}\n", vxs, host);
+  if (!removed.is_complete) {
+    text += fmt::format(
+        "Not all of the pool's copies could be listed. Any under a former name of this host are\n"
+        "not redacted: see '{} pool copies'.\n",
+        vxs);
+  }
+  return text;
+}
+
 struct AffectedEpoch {
   reader::EpochUsage usage;
   reader::Exposure exposure;
@@ -96,6 +130,7 @@ class Redactor {
       : out_(context.out),
         location_(location),
         options_(options),
+        pool_copies_(describe_pool_copies(context.common, location)),
         rules_(std::move(rules)),
         scanner_(location.history_dir, store::Redaction(rules_)) {}
 
@@ -192,7 +227,7 @@ class Redactor {
       pins.insert(pins.end(), each.usage.pins.begin(), each.usage.pins.end());
     }
     out_.write(affected_.empty()
-                   ? "No epoch holds a matching value, so none will be deleted.\n"
+                   ? "No epoch holds a matching value, so none will be deleted from this history.\n"
                    : fmt::format("Every change in {} of {} ({} of {}) will be deleted.\n",
                                  affected_.size(), plural(usage_.epochs.size(), "epoch"),
                                  format_size(bytes), format_size(usage_.bytes)));
@@ -203,6 +238,7 @@ class Redactor {
           fmt::format("The history is in memory. Any {}/history.git.before-* is not scanned.\n",
                       location_.state_dir));
     }
+    out_.write(pool_copies_);
     out_.write("Archives and clones keep any values that they have already received.\n");
     out_.flush();
   }
@@ -230,6 +266,7 @@ class Redactor {
   Output& out_;
   const Location& location_;
   const RedactOptions& options_;
+  const std::string pool_copies_;
   const std::vector<std::string> rules_;
   reader::SecretScanner scanner_;
   reader::HistoryUsage usage_;
@@ -285,7 +322,7 @@ Command redact_command() {
   command.add("--yes", &options.yes, "Delete the affected epochs without asking")
       .excludes("--dry-run");
   command.supports_json = false;
-  command.needs = [&options] { return options.dry_run ? kReadsHistory : kModifiesWithHistory; };
+  command.needs = [&options] { return options.dry_run ? kReadsHistory : kRedactsHistory; };
   command.examples = {"vxs redact --dry-run", "vxs redact '/local/domain/*/data/licence'"};
   return command;
 }

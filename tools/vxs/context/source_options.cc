@@ -26,7 +26,15 @@ Result<void> accept_source_options(CommonOptions& common, const Needs& needs) {
                      "to list the VMs of one host, run 'vxs pool vms --host NAME'");
     }
     if (needs.subject == Subject::kOperands) return invalid("cannot use --host: " + reason);
-    if (needs.modifies) return refuse_host(common, "this command makes changes");
+    if (needs.modifies) {
+      auto refusal = refuse_host(common, "this command makes changes");
+      if (needs.redacts) {
+        refusal.value().hint += ". If it was removed or renamed, run 'vxs pool copies --delete " +
+                                common.host.substr(0, common.host.find('~')) +
+                                "' on a machine that runs etcd";
+      }
+      return refusal;
+    }
     if (needs.subject == Subject::kHost) return refuse_host(common, reason);
   }
   if (!common.repository.empty() && needs.subject != Subject::kHistory)

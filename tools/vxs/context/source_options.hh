@@ -29,12 +29,14 @@ enum class Subject : std::uint8_t {
 struct Needs {
   Subject subject = Subject::kHost;
   bool modifies = true;  ///< The command changes a store, a history, the daemon or the pool.
+  bool redacts = false;
 };
 inline constexpr Needs kReadsOperands{Subject::kOperands, false};
 inline constexpr Needs kReadsHistory{Subject::kHistory, false};
 inline constexpr Needs kReadsHost{Subject::kHost, false};
 /// Before it involves the daemon, such a command must check that the history is the daemon's.
 inline constexpr Needs kModifiesWithHistory{Subject::kHistory, true};
+inline constexpr Needs kRedactsHistory{Subject::kHistory, true, true};
 inline constexpr Needs kModifiesHost{Subject::kHost, true};
 
 /// An empty string means that the option was not given.
