@@ -354,6 +354,8 @@ Result<std::string> CopyService::answer(client::CopyPacket request, const std::s
     if (argument == options_.name && !was_reinstalled)
       return not_found("no reachable holder has an earlier history of this host",
                        "see 'vxs pool copies'");
+    // The follower needs the survey that has found the earlier history.
+    if (argument == options_.name) (void)plan_copies();
     VXS_TRY(copies_.request(argument, progress));
     return "";
   }

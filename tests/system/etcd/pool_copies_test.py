@@ -248,7 +248,7 @@ class Copies(unittest.TestCase):
             note(live, "no-room")
             wait_until(lambda: not stores(copy_of(live, holder), "hunter2"), "the value is redacted")
             wait_for_fetch(live, holder, "copies --delete")
-            wait_until(lambda: "copies --delete" in holder.vxs("status", "--json", check=False).stdout, "it is reported")
+            wait_until(lambda: "copies --delete" in holder.vxs("status", "--json", check=False).stdout, "it is shown")
             self.assertEqual(git(copy_of(dead, holder), "rev-list", "main"), git(dead.history, "rev-list", "main"))
             for host in dead, live:
                 self.assertTrue(stores(copy_of(host, holder), "evidence"))
