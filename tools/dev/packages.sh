@@ -37,10 +37,10 @@ optional_packages=(xen-utils e2fsprogs tshark fish zsh python3-jsonschema python
 node_packages=()
 command -v npm >/dev/null || node_packages=(nodejs npm)
 
-# For the sanitizers, the fuzzers, tools/dev/lint and the instruction counts.
+# For the sanitizers, the fuzzers, tools/dev/lint, the instruction counts and the model.
 analysis_packages=(
   "clang-$clang" "clang-tidy-$clang" "clang-format-$clang" "libclang-rt-$clang-dev"
-  "lld-$clang" "llvm-$clang" ccache valgrind shellcheck flake8 "${node_packages[@]}")
+  "lld-$clang" "llvm-$clang" ccache valgrind shellcheck flake8 spin "${node_packages[@]}")
 
 # For building vxenstored-replicate.
 grpc_packages=(libgrpc++-dev protobuf-compiler-grpc)
