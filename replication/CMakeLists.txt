@@ -1,7 +1,6 @@
 vxs_library(vxs_replication
   SOURCES
     copies/copies.cc
-    etcd/departures.cc
     etcd/discovery.cc
     pool/members.cc
     journal/journal_chunks.cc
@@ -21,6 +20,7 @@ vxs_library(vxs_replication
     leader/reachability.cc
     leader/recovery.cc
     leader/replicator.cc
+    locks/confirmation.cc
     locks/disk_identity.cc
     locks/disk_lock.cc
     locks/epoch.cc

@@ -34,6 +34,7 @@ int run(Context& context, const RecoverOptions& options);
 int run(Context& context, const CopiesOptions& options);
 int run(Context& context, const LocksOptions& options);
 int run(Context& context, const ReleaseOptions& options);
+int run(Context& context, const ConfirmOptions& options);
 int run(Context& context, const LockOptions& options);
 int run(Context& context, const RecordsOptions& options);
 

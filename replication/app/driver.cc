@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <cerrno>
 #include <set>
 #include <utility>
 #include <variant>
@@ -110,6 +111,7 @@ class Loop {
   }
   void record_result(const std::string& error, int code) {
     error_ = error;
+    error_code_ = code;
     if (error.empty()) last_success_ = now();
     if (!error.empty()) status_.record_error(code);
     if (error.empty() || now() - last_success_ > kStallThreshold)
@@ -120,7 +122,8 @@ class Loop {
   [[nodiscard]] std::string describe_outage() const {
     const Time elapsed = now() - last_success_;
     if (error_.empty() || elapsed < kStallThreshold) return {};
-    return fmt::format("no quorum for {} s: {}", elapsed / std::chrono::seconds(1), error_);
+    return fmt::format("{} for {} s: {}", error_code_ == EBUSY ? "blocked" : "no quorum",
+                       elapsed / std::chrono::seconds(1), error_);
   }
 
   Replicator& replicator_;
@@ -129,7 +132,8 @@ class Loop {
   StatusFile status_;
   StallLogger etcd_stalls_, journal_stalls_;
   Time last_success_ = now();
-  std::string error_;               ///< error of the last request; empty if it succeeded
+  std::string error_;  ///< error of the last request; empty if it succeeded
+  int error_code_ = 0;
   bool last_write_failed_ = false;  ///< the last transaction failed with an error
   std::string logged_obstacle_;
   Result<void> result_;

@@ -1,5 +1,6 @@
 #include "replication/app/lock_sync.hh"
 
+#include <cerrno>
 #include <condition_variable>
 #include <mutex>
 #include <set>
@@ -26,18 +27,24 @@ Result<void> sync_until_stopped(const Options& options, const std::stop_token& s
   const Machine machine = VXS_TRY(options.machine());
   HostLocks locks(*etcd, machine, options.locks.interval);
   std::set<std::string> logged;
-  std::vector<std::string> etcd_urls;
+  LockView pool;  // the latest that was readable
+  bool is_available = true;
   std::mutex mutex;
   std::unique_lock lock(mutex);
   for (std::condition_variable_any stopped; !stop.stop_requested();) {
-    auto result = locks.sync(options.locks.interval / 4);
-    if (result) etcd_urls = read_etcd_urls(*etcd).value_or(etcd_urls);
-    const ClusterSurvey survey = etcd->survey(etcd_urls);
-    for (const std::string& url : survey.unused_urls)
-      (void)send_heartbeat_to(url, options, machine);
-    if (result && survey.conflict) result->problems.push_back(survey.conflict->text());
-    // The mirror logs the outages of etcd.
-    if (result || result.error().kind != Error::Kind::kIo) {
+    // A second timeout would delay the heartbeats to a restored cluster.
+    if (is_available) pool = read_lock_view(*etcd, machine.host).value_or(pool);
+    const auto result = pool.has_witness(machine.host) ? locks.sync_witness()
+                                                       : locks.sync(options.locks.interval / 4);
+    std::set<std::uint64_t> others;
+    for (const EtcdReply& reply : etcd->probe(etcd_machines(pool))) {
+      if (reply.is_separate && others.insert(reply.cluster).second)
+        (void)send_heartbeat_to(reply.url, options, machine);
+    }
+    is_available =
+        result || result.error().kind != Error::Kind::kIo || result.error().code == EBUSY;
+    // The mirror logs the outages of etcd. Until `pool` is read, a witness acts as a host.
+    if (is_available && !pool.voters.empty()) {
       const auto problems = result ? result->problems : std::vector{result.error().text()};
       for (const std::string& problem : problems) {
         if (logged.insert(problem).second) spdlog::error("disk locks: {}", problem);

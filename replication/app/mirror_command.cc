@@ -1,5 +1,5 @@
 // `vxenstored-replicate agent`: publishes this host's heartbeat, VMs and locks, shares its
-// history, and keeps copies of other histories. A witness does only the last.
+// history, and keeps copies of other histories. A witness has no VMs, locks or history.
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -89,7 +89,6 @@ Result<bool> run_host(Context& context, const MirrorOptions& options, const std:
                  .interval = options.interval});
   std::optional<VmPublisher> vms;
   if (options.vms) vms.emplace(context.etcd, context.options.name, options);
-  const LockSync lock_sync(context.options);
   MirrorHost host(mirror, context.signals, vms ? &*vms : nullptr, copies);
   VXS_TRY(run(mirror, context.etcd, host, std::filesystem::path(socket).parent_path()));
   return host.is_shutting_down();
@@ -99,6 +98,7 @@ Result<void> run_services(Context& context, const MirrorOptions& options,
                           const config::Config& daemon) {
   CopyService copies(context.options, daemon);
   const PoolMonitor monitor(context.options, options.vms, daemon.socket_path, copies);
+  const LockSync lock_sync(context.options);
   copies.wait_for_etcd(options.interval);
   Result<bool> is_finished = false;
   while (is_finished && !*is_finished) {

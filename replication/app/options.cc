@@ -248,7 +248,7 @@ void add_release(CLI::App& pool, ReleaseOptions& options) {
       "Examples:\n"
       "  vxs pool release host-a                   Fence host-a and release its locks\n"
       "  vxs pool release host-a --already-fenced  Release the locks of a dead host\n");
-  release->add_option("HOST", options.host, "Release the locks of this host")
+  release->add_option("HOST", options.hosts, "Release the locks of these hosts")
       ->required()
       ->check(check_name);
   // An empty value, as from an unset shell variable, must not select all disks.
@@ -284,6 +284,11 @@ void add_pool(CLI::App& app, ParsedArgs& parsed) {
   cli11::add_subcommand(pool, "locks", "List the disk locks")
       ->footer("Examples:\n  vxs pool locks --json\n");
   add_release(pool, parsed.release);
+  cli11::add_subcommand(pool, "confirm", "Resume work after a boot without an etcd machine")
+      ->footer(
+          "First check that the pool was not restored on a missing machine. With your own\n"
+          "etcd, this command also makes this host use a restored cluster.\n\n"
+          "Examples:\n  vxs pool confirm\n");
   add_leadership_commands(pool, parsed);
   add_bootstrap(pool, parsed);
 }
@@ -462,6 +467,7 @@ Result<Command> select_pool_command(const CLI::App& pool, ParsedArgs& parsed) {
   if (name == "copies") return parsed.copies;
   if (name == "locks") return LocksOptions{.json = parsed.json};
   if (name == "release") return parsed.release;
+  if (name == "confirm") return ConfirmOptions{};
   if (name == "transfer") return parsed.transfer;
   if (name == "recover") return parsed.recover;
   if (name == "bootstrap") return parsed.bootstrap;
@@ -520,6 +526,9 @@ Result<void> complete_options(CLI::App& app, ParsedArgs& parsed) {
   options.locks.is_synced =
       !parsed.lock_dir.empty() ||
       (options.config == vxs::config::kDefaultConfigFile && !options.etcd.endpoint_cache.empty());
+  // The default directories describe another pool.
+  if (!options.locks.is_synced && std::holds_alternative<ServeOptions>(options.command))
+    options.locks.run_dir = options.locks.state_dir = parsed.serve.state_dir + "/locks";
   options.locks.interval = std::min(2 * parsed.mirror.interval, kLockHeartbeatInterval);
   if (!options.etcd.members.empty()) return {};
   return invalid("this host is not in a pool: no etcd endpoint is configured",

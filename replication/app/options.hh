@@ -76,14 +76,16 @@ struct CopiesOptions {
 struct LocksOptions {
   bool json = false;
 };
-/// `pool release`: releases the disk locks of a host.
+/// `pool release`: releases the disk locks of hosts.
 struct ReleaseOptions {
-  std::string host;
+  std::vector<std::string> hosts;
   std::string disk;  ///< empty for all of the host's disks
   bool already_fenced = false;
-  std::string fence;  ///< shell command in which {host} expands to `host`; may be empty
+  std::string fence;  ///< shell command in which {host} expands to a host; may be empty
   std::chrono::milliseconds fence_timeout{60'000};  ///< the command is killed after this time
 };
+/// `pool confirm`: confirms the etcd cluster on the administrator's word.
+struct ConfirmOptions {};
 /// `lock`: takes and releases this host's disk locks, for the hotplug script.
 struct LockOptions {
   enum class Action : std::uint8_t { kAttach, kDetach, kSync, kReady };
@@ -121,7 +123,7 @@ struct Options {
   std::string ha_state_dir;  ///< ServeOptions::state_dir, for the other commands
   std::variant<MirrorOptions, ServeOptions, StatusOptions, VmsOptions, WatchOptions,
                BootstrapOptions, TransferOptions, RecoverOptions, LocksOptions, ReleaseOptions,
-               LockOptions, RecordsOptions, CopiesOptions>
+               LockOptions, RecordsOptions, CopiesOptions, ConfirmOptions>
       command;
 
   /// Returns the configuration of this host's daemon. The socket path also applies to a stock

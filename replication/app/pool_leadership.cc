@@ -12,6 +12,7 @@
 #include "replication/leader/ha_keys.hh"
 #include "replication/leader/history_reports.hh"
 #include "replication/leader/recovery.hh"
+#include "replication/locks/confirmation.hh"
 #include "store/base/table.hh"
 
 namespace vxs::replication {
@@ -153,6 +154,15 @@ void print_recovery_table(const StoreState& state, const std::vector<MemberRepor
 }
 
 Result<void> recover_store(Context& context, const RecoverOptions& options) {
+  const LockView view = VXS_TRY(read_lock_view(context.etcd, context.options.name));
+  if (context.options.locks.is_synced) {
+    const Machine machine = VXS_TRY(context.options.machine());
+    VXS_TRY(check_confirmed(context.etcd, machine, view.observation.cluster.id));
+  }
+  if (const auto complete = check_restore_is_complete(view); !complete) {
+    return rejected(
+        fmt::format("store '{}' is suspended while {}", options.store, complete.error().text()));
+  }
   StoreSession session(context, options.store, options.timeout);
   const StoreState state = VXS_TRY(session.state());
   LeaderKey key = *state.key;

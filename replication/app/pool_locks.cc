@@ -1,5 +1,6 @@
-// `vxs pool locks` and `vxs pool release`: the administrator's commands for the disk locks.
+// `vxs pool locks`, `release` and `confirm`: the administrator's commands for the disk locks.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <pwd.h>
 #include <unistd.h>
 
@@ -13,6 +14,7 @@
 #include "replication/app/commands.hh"
 #include "replication/app/fence_command.hh"
 #include "replication/leader/ha_keys.hh"
+#include "replication/locks/confirmation.hh"
 #include "replication/locks/release.hh"
 #include "replication/pool/members.hh"
 #include "replication/vms/vm_entry.hh"
@@ -87,14 +89,28 @@ Result<void> check_etcd_is_off(Etcd& etcd, const std::string& name) {
   return {};
 }
 
-Result<void> fence_member(Etcd& etcd, const ReleaseOptions& options) {
+/// Fails if the machine still runs a member of another cluster, as from before a restore.
+Result<void> check_has_no_other_cluster(Etcd& etcd, const std::string& name) {
+  const LockView view = VXS_TRY(read_lock_view(etcd, name));
+  std::vector<EtcdMember> servers = etcd_machines(view);
+  std::erase_if(servers, [&name](const EtcdMember& server) { return server.name != name; });
+  if (servers.empty()) return {};
+  for (const EtcdReply& reply : etcd.probe(servers)) {
+    if (!reply.is_separate || !reply.is_from(servers.back())) continue;
+    return rejected(name + " is running, and replies from another etcd cluster",
+                    "repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' for it");
+  }
+  return {};
+}
+
+Result<void> fence_member(Etcd& etcd, const std::string& host, const ReleaseOptions& options) {
   if (options.fence.empty()) return rejected("[replication] has no fence command", kFenceByHand);
   const std::vector<Member> members = VXS_TRY(read_members(etcd));
-  if (find_member(members, options.host) == nullptr) {
+  if (find_member(members, host) == nullptr) {
     return rejected("it is not a member of the pool, so it cannot be fenced", kFenceByHand);
   }
-  fmt::print(stderr, "Fencing {}\n", options.host);
-  const Result<void> fenced = run_fence_command(options.fence, options.host, options.fence_timeout);
+  fmt::print(stderr, "Fencing {}\n", host);
+  const Result<void> fenced = run_fence_command(options.fence, host, options.fence_timeout);
   return fenced ? fenced : rejected(fenced.error().message, kFenceByHand);
 }
 
@@ -132,6 +148,41 @@ Result<void> record_release(const Options& options, const std::string& host, con
   return rejected("the history is not being recorded", "run 'vxs status'");
 }
 
+/// The arguments of record_release() for one host.
+struct ReleaseRecord {
+  const char* fencing = "no";
+  std::vector<std::string> subjects;
+};
+
+/// The request fills in `record`. All arguments must outlive it.
+ReleaseRequest make_release_request(Etcd& etcd, const std::string& host,
+                                    const ReleaseOptions& options, ReleaseRecord& record) {
+  ReleaseRequest request{.host = host, .disk = options.disk};
+  request.on_released = [&record](const std::string& disk, const Holder& holder) {
+    print_release(disk, holder);
+    record.subjects.push_back(fmt::format("vm={} disk={} state={} uuid={}", holder.vm, disk,
+                                          holder_state_name(holder.state), holder.uuid));
+  };
+  if (options.already_fenced) {
+    record.fencing = "already-fenced";
+  } else {
+    request.fence = [&] {
+      record.fencing = "fence-command";
+      return fence_member(etcd, host, options);
+    };
+  }
+  request.other_heartbeats = [&, is_first = true]() mutable {
+    if (std::exchange(is_first, false))
+      fmt::print(stderr, "Checking that {} sends no heartbeats\n", host);
+    return read_service_heartbeats(etcd, host);
+  };
+  request.check_is_off = [&]() -> Result<void> {
+    VXS_TRY(check_etcd_is_off(etcd, host));
+    return check_has_no_other_cluster(etcd, host);
+  };
+  return request;
+}
+
 }  // namespace
 
 int run(Context& context, const LocksOptions& options) {
@@ -159,38 +210,43 @@ int run(Context& context, const LocksOptions& options) {
 }
 
 int run(Context& context, const ReleaseOptions& options) {
-  const std::string prefix = fmt::format("cannot release the locks of {}: ", options.host);
+  const std::string prefix =
+      fmt::format("cannot release the locks of {}: ", fmt::join(options.hosts, ", "));
   const auto machine = context.options.machine();
   if (!machine) return context.report_failure(prefix, machine.error());
-  ReleaseRequest request{.host = options.host, .disk = options.disk};
-  std::vector<std::string> subjects;
-  request.on_released = [&subjects](const std::string& disk, const Holder& holder) {
-    print_release(disk, holder);
-    subjects.push_back(fmt::format("vm={} disk={} state={} uuid={}", holder.vm, disk,
-                                   holder_state_name(holder.state), holder.uuid));
-  };
-  const char* fencing = options.already_fenced ? "already-fenced" : "no";
-  if (!options.already_fenced) {
-    request.fence = [&] {
-      fencing = "fence-command";
-      return fence_member(context.etcd, options);
-    };
+  std::map<std::string, ReleaseRecord> records;
+  std::vector<ReleaseRequest> requests;
+  for (const std::string& host : options.hosts) {
+    if (!records.contains(host))
+      requests.push_back(make_release_request(context.etcd, host, options, records[host]));
   }
-  request.other_heartbeats = [&, is_first = true]() mutable {
-    if (std::exchange(is_first, false))
-      fmt::print(stderr, "Checking that {} sends no heartbeats\n", options.host);
-    return read_service_heartbeats(context.etcd, options.host);
-  };
-  request.check_is_off = [&] { return check_etcd_is_off(context.etcd, options.host); };
-  const Result<bool> was_awaited = release_host(context.etcd, *machine, request);
-  if (was_awaited.value_or(false)) subjects.emplace_back("disk=unreported");
-  if (const auto recorded = record_release(context.options, options.host, fencing, subjects);
-      !recorded) {
+  const auto awaited = release_hosts(context.etcd, *machine, requests);
+  for (auto& [host, record] : records) {
+    if (awaited && awaited->contains(host)) record.subjects.emplace_back("disk=unreported");
+    const auto recorded = record_release(context.options, host, record.fencing, record.subjects);
+    if (recorded) continue;
     fmt::print(stderr, "warning: cannot record the release in this host's history: {}\n",
                error_lines(recorded.error()));
   }
-  if (!was_awaited) return context.report_failure(prefix, with_outage_advice(was_awaited.error()));
-  if (*was_awaited) fmt::print("New locks no longer wait for {}\n", options.host);
+  if (!awaited) return context.report_failure(prefix, with_outage_advice(awaited.error()));
+  if (!awaited->empty()) fmt::print("New locks no longer wait for {}\n", fmt::join(*awaited, ", "));
+  return kExitOk;
+}
+
+int run(Context& context, const ConfirmOptions& /*options*/) {
+  Signals::unblock();
+  const auto confirmed = retry_for(LockOptions().timeout, [&context]() -> Result<void> {
+    const Machine machine = VXS_TRY(context.options.machine());
+    VXS_TRY(confirm_by_hand(context.etcd, machine));
+    // The heartbeat confirms the waiting machines, even if this one's service is stopped.
+    const LockView view = VXS_TRY(read_lock_view(context.etcd, machine.host));
+    HostLocks locks(context.etcd, machine, context.options.locks.interval);
+    VXS_TRY(view.has_witness(machine.host) ? locks.sync_witness() : locks.sync({}));
+    return {};
+  });
+  if (!confirmed)
+    return context.report_failure("cannot confirm: ", with_outage_advice(confirmed.error()));
+  fmt::print("The etcd cluster is confirmed on {}\n", context.options.name);
   return kExitOk;
 }
 

@@ -1,6 +1,7 @@
 #include "replication/app/pool_monitor.hh"
 
 #include <algorithm>
+#include <cerrno>
 #include <condition_variable>
 #include <cstdio>
 #include <ctime>
@@ -15,6 +16,7 @@
 #include "replication/app/os.hh"
 #include "replication/grpc/certificate.hh"
 #include "replication/health/pool_checks.hh"
+#include "replication/locks/confirmation.hh"
 #include "store/base/replace_file.hh"
 
 namespace vxs::replication {
@@ -126,6 +128,12 @@ void refresh_snapshot(Etcd& etcd, const Options& options, PoolSnapshot& snapshot
   snapshot.time = std::time(nullptr);
   if (options.locks.is_synced) snapshot.own_locks = read_local_locks(options.locks.run_dir);
   snapshot.contents = read_pool_contents(etcd);
+  if (!snapshot.contents || !options.locks.is_synced) return;
+  PoolLocks& locks = snapshot.contents->locks;
+  const auto confirmed = options.machine().and_then(
+      [&](const Machine& machine) { return check_confirmed(etcd, machine, locks.cluster); });
+  // The host's heartbeat reports damaged records.
+  if (!confirmed && confirmed.error().code == EBUSY) locks.blocked = confirmed.error().text();
 }
 
 PoolMonitor::PoolMonitor(const Options& options, bool lists_vms, const std::string& socket,

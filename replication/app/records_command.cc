@@ -5,11 +5,12 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
 #include "replication/leader/ha_keys.hh"
-#include "replication/locks/lock_store.hh"
+#include "replication/locks/confirmation.hh"
 #include "replication/pool/members.hh"
 #include "replication/vms/vm_entry.hh"
 #include "store/base/text.hh"
@@ -76,12 +77,12 @@ Result<void> delete_machine(Etcd& etcd, const PoolMachine& machine) {
 Result<void> check_has_reported(Etcd& etcd, const PoolMachine& host) {
   const LockView view = VXS_TRY(read_lock_view(etcd, host.name));
   const Epoch epoch = check_epoch(view.epoch, view.observation, {});
-  if (!epoch.awaited({host.name}).contains(host.name)) return {};
-  return rejected(
-      "its disk locks are unknown because it has yet to report them",
-      fmt::format("run 'vxs pool add {0} {1}' and let it join again. If it is dead, run "
-                  "'vxs pool release {0}'",
-                  host.name, host.address));
+  const std::set<std::string> awaited = epoch.awaited(view.observation.members);
+  if (!awaited.contains(host.name)) return {};
+  return rejected(host.is_witness ? "it has yet to join the restored pool"
+                                  : "its disk locks are unknown because it has yet to report them",
+                  fmt::format("run 'vxs pool add {} {}' and let it join again. {}", host.name,
+                              host.address, release_advice(awaited)));
 }
 
 /// Fails if the host holds a lock, or if the holders of any lock are unknown.
@@ -104,9 +105,31 @@ Result<void> check_has_no_locks(Etcd& etcd, const PoolMachine& host) {
   return {};
 }
 
-/// Blocks new locks until every member has reported the locks that it holds.
-Result<void> block_locks(Etcd& etcd, const PoolMachine& /*machine*/) {
-  return commit_records(etcd, {.deleted_keys = {kEpochKey}});
+Result<Machine> local_machine(const PoolMachine& self) {
+  const HostLockOptions defaults;
+  return this_machine(self.name, defaults.run_dir, defaults.state_dir);
+}
+
+Result<void> record_restore(Etcd& etcd, const PoolMachine& self) {
+  const Machine machine = VXS_TRY(local_machine(self));
+  return adopt_restored_cluster(etcd, machine);
+}
+
+Result<void> record_join(Etcd& etcd, const PoolMachine& self) {
+  const Machine machine = VXS_TRY(local_machine(self));
+  const EtcdMembership membership = VXS_TRY(etcd.membership());
+  return join_cluster(machine, membership.cluster);
+}
+
+/// Waits long enough for the heartbeat of any confirmed machine.
+Result<void> await_confirmation(Etcd& etcd, const PoolMachine& self) {
+  const Machine machine = VXS_TRY(local_machine(self));
+  const Page page = VXS_TRY(etcd.read(members_request()));
+  auto confirmed = retry_for(kLockHeartbeatInterval * HeartbeatWatch::kMissedHeartbeats,
+                             [&] { return check_confirmed(etcd, machine, page.cluster); });
+  if (!confirmed && confirmed.error().code == EBUSY)
+    confirmed.error().kind = Error::Kind::kRejected;
+  return confirmed;
 }
 
 /// Declares that etcd has lost members only by consensus, and therefore no lock. The hosts would
@@ -134,7 +157,9 @@ constexpr std::array kRecordsActions{
     RecordsAction{"delete", delete_machine},
     RecordsAction{"check-reported", check_has_reported},
     RecordsAction{"check-no-locks", check_has_no_locks},
-    RecordsAction{"block-locks", block_locks, false},
+    RecordsAction{"check-confirmed", await_confirmation},
+    RecordsAction{"join", record_join},
+    RecordsAction{"restore", record_restore},
     RecordsAction{"keep-locks", keep_locks, false},
 };
 

@@ -23,6 +23,8 @@
 #include "replication/app/lease_socket.hh"
 #include "replication/app/lineage_file.hh"
 #include "replication/leader/leader.hh"
+#include "replication/leader/recovery.hh"
+#include "replication/locks/confirmation.hh"
 #include "store/base/result.hh"
 #include "store/base/subprocess.hh"
 
@@ -51,12 +53,14 @@ class ServingHost final : public Host {
         options_(options),
         directories_{options.run_dir, options.state_dir},
         marker_(std::move(marker)),
-        lineage_file_(lineage_file) {}
+        lineage_file_(lineage_file),
+        witnessed_(leader.witnessed()) {}
 
   void process_events(Time deadline) override {
     log_leader(leader_.latest_seen());
     update_forwarder();
     history_.update(leader_);
+    log_discarded_writes();
     lineage_file_.update(leader_.witnessed());
     if (leader_.is_active()) marker_.save(leader_.key());
     if (leader_.is_active() && !is_leaving_) serve();
@@ -112,6 +116,12 @@ class ServingHost final : public Host {
       spdlog::info("{} is the leader of store '{}' (term {}); standing by", key.host,
                    options_.store, key.term);
     }
+  }
+
+  void log_discarded_writes() {
+    if (const std::string lost = describe_discarded(witnessed_, leader_.witnessed()); !lost.empty())
+      spdlog::error("store '{}' was recovered with a loss: {}", options_.store, lost);
+    witnessed_ = leader_.witnessed();
   }
 
   /// Keeps the daemon running, or gives up the leadership.
@@ -228,6 +238,7 @@ class ServingHost final : public Host {
   const HaDirectories directories_;
   LeaderMarker marker_;
   LineageFile& lineage_file_;
+  Lineage witnessed_;  ///< as of the last log_discarded_writes()
   std::optional<LeaseSocket> socket_;
   std::optional<DaemonWatchdog> watchdog_;
   std::optional<Subprocess> supervisor_;
@@ -281,6 +292,9 @@ int run(Context& context, const ServeOptions& options) {
   LineageFile lineage_file(*env, directories.lineage_file());
   const auto witnessed = lineage_file.load();
   if (!witnessed) return report_error(kExitRefused, witnessed.error());
+  const auto machine = context.options.machine();
+  if (!machine) return report_error(kExitUnavailable, machine.error());
+  ConfirmedEtcd etcd(context.etcd, *machine);
   Leader leader(*env,
                 {.store = options.store,
                  .host = context.options.name,
@@ -299,7 +313,7 @@ int run(Context& context, const ServeOptions& options) {
                 VXS_TRY(start_ha_history(context.options, options, copy, forwarder.tunnels()));
             ServingHost host(context, options, *std::move(marker), lineage_file, leader, forwarder,
                              *history);
-            const auto finished = run(leader, context.etcd, host, options.run_dir);
+            const auto finished = run(leader, etcd, host, options.run_dir);
             host.stop();
             return finished ? host.result() : finished;
           });

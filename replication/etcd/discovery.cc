@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <set>
 #include <utility>
 
@@ -17,10 +16,6 @@ constexpr const char* kTwoClustersHint =
     "cluster, and then repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' for it. With your "
     "own etcd, stop the obsolete cluster, or correct 'etcd' in [replication]";
 
-std::string format_etcd_url(const EtcdUrl& url) {
-  return (url.tls ? "https://" : "http://") + url.target;
-}
-
 std::string describe_views(const ClusterView& a, const ClusterView& b) {
   if (a.membership.cluster != b.membership.cluster) {
     return fmt::format("{} is in cluster {:x}, but {} is in cluster {:x}", a.url.target,
@@ -31,6 +26,10 @@ std::string describe_views(const ClusterView& a, const ClusterView& b) {
 }
 
 }  // namespace
+
+std::string format_etcd_url(const EtcdUrl& url) {
+  return (url.tls ? "https://" : "http://") + url.target;
+}
 
 bool is_loopback(std::string_view target) {
   const bool is_numeric = target.find_first_not_of("0123456789.:") == std::string_view::npos;
@@ -120,29 +119,6 @@ std::string describe_conflict(std::span<const ClusterView> views) {
     }
   }
   return {};
-}
-
-ClusterSurvey compare_clusters(std::span<const ClusterView> views, const EtcdMembership& in_use) {
-  ClusterSurvey survey;
-  std::vector<ClusterView> clusters;
-  for (const ClusterView& view : views) {
-    const auto is_separate = [&view](const ClusterView& other) {
-      return are_separate(view.membership, other.membership);
-    };
-    if (!std::ranges::all_of(clusters, is_separate)) continue;
-    clusters.push_back(view);
-    if (are_separate(view.membership, in_use))
-      survey.unused_urls.push_back(format_etcd_url(view.url));
-  }
-  if (clusters.size() < 2) return survey;
-  const bool has_one_id = clusters[0].membership.cluster == clusters[1].membership.cluster;
-  survey.conflict =
-      Error{.kind = has_one_id ? Error::Kind::kIo : Error::Kind::kRejected,
-            .code = EBUSY,
-            .message = "new disk locks are blocked because the endpoints are not one cluster; " +
-                       describe_views(clusters[0], clusters[1]),
-            .hint = kTwoClustersHint};
-  return survey;
 }
 
 std::vector<EtcdUrl> usable_urls(const EtcdMember& member, const EtcdUrl& known, bool insecure) {

@@ -27,6 +27,7 @@ struct EtcdUrl {
 
 /// Parses "https://HOST:PORT". Accepts http:// only for loopback, unless `insecure` is set.
 [[nodiscard]] Result<EtcdUrl> parse_etcd_url(std::string_view url, bool insecure);
+[[nodiscard]] std::string format_etcd_url(const EtcdUrl& url);
 /// Returns whether "host:port" can be reached only from this host.
 [[nodiscard]] bool is_loopback(std::string_view target);
 
@@ -53,12 +54,6 @@ struct ClusterView {
                                                  std::size_t seeds, std::uint64_t previous_cluster);
 /// Describes two views that contradict each other, or returns "" if there are none.
 [[nodiscard]] std::string describe_conflict(std::span<const ClusterView> views);
-
-/// Finds the separate clusters among `views`, and ignores a member that merely lags behind. The
-/// conflict is kRejected if the cluster IDs differ. Otherwise it is kIo with EBUSY, because a
-/// cluster that grows from one member briefly looks like two.
-[[nodiscard]] ClusterSurvey compare_clusters(std::span<const ClusterView> views,
-                                             const EtcdMembership& in_use);
 
 /// Returns the URLs of `member` that suit a client that reaches the cluster at `known`: those with
 /// the same scheme, and not the loopback addresses of another host.

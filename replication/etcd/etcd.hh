@@ -2,6 +2,7 @@
 // of the cluster. grpc/client.hh implements it; the tests use an in-memory fake.
 #pragma once
 
+#include <algorithm>
 #include <cassert>
 #include <cstdint>
 #include <map>
@@ -113,10 +114,17 @@ struct EtcdHealth {
   PeerLinks peer_links{};     ///< from the members on this machine to the others that are running
 };
 
-/// The clusters that a host can reach.
-struct ClusterSurvey {
-  std::optional<Error> conflict{};         ///< set if there are several, or a member has departed
-  std::vector<std::string> unused_urls{};  ///< one URL of each cluster that the client does not use
+/// One server's reply to a probe.
+struct EtcdReply {
+  std::string url;
+  std::uint64_t member = 0, cluster = 0;
+  bool is_separate = false;  ///< it is not part of the cluster that the client uses
+
+  [[nodiscard]] bool is_from(const EtcdMember& server) const {
+    // Members may share the URL of a load balancer, so only the ID shows that one is present.
+    if (server.id != 0 && !is_separate) return member == server.id;
+    return member == server.id || std::ranges::count(server.urls, url) > 0;
+  }
 };
 
 /// A connection to an etcd cluster. All calls block. Errors are messages for the user. The
@@ -143,9 +151,9 @@ class Etcd {
   /// Contacts every member, which can take seconds. Needs no quorum and no root role. Fails if no
   /// endpoint can be used.
   [[nodiscard]] virtual Result<EtcdHealth> health() = 0;
-  /// Compares the clusters at the endpoints and at `other_urls`, which serve no other call. Needs
+  /// Returns the recent replies of the endpoints and of `servers`, which serve no other call. Needs
   /// no quorum. Waits for a silent server only once, for a second or so.
-  [[nodiscard]] virtual ClusterSurvey survey(const std::vector<std::string>& /*other_urls*/) {
+  [[nodiscard]] virtual std::vector<EtcdReply> probe(const std::vector<EtcdMember>& /*servers*/) {
     return {};
   }
 };

@@ -5,13 +5,11 @@
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
-#include <filesystem>
 #include <future>
 #include <set>
 #include <utility>
 
 #include "etcd.grpc.pb.h"
-#include "replication/etcd/departures.hh"
 #include "replication/grpc/endpoints.hh"
 #include "replication/grpc/member_metrics.hh"
 #include "replication/grpc/peer_probe.hh"
@@ -184,41 +182,28 @@ class Client final : public Etcd {
     return health;
   }
 
-  ClusterSurvey survey(const std::vector<std::string>& other_urls) override {
-    // A machine stays in the hosts' settings after its removal, and must not delay every lock.
-    std::vector<EtcdUrl> awaited, outsiders;
-    for (const std::string& text : other_urls) {
-      if (const auto url = parse_etcd_url(text, options_.insecure))
-        (endpoints_.contains(*url) ? awaited : outsiders).push_back(*url);
+  std::vector<EtcdReply> probe(const std::vector<EtcdMember>& servers) override {
+    std::vector<EtcdUrl> outsiders;
+    for (const EtcdMember& server : servers) {
+      for (const std::string& text : server.urls) {
+        const auto url = parse_etcd_url(text, options_.insecure);
+        if (url && !endpoints_.contains(*url)) outsiders.push_back(*url);
+      }
     }
     watch_outsiders(outsiders);
-    ClusterSurvey result = compare(endpoints_.latest_views(endpoints_.patience(), awaited));
-    // One of the member lists may be a few seconds old.
-    if (result.conflict && result.conflict->kind == Error::Kind::kIo)
-      result = compare(endpoints_.survey());
-    if (!result.conflict && !options_.endpoint_cache.empty()) {
-      const auto intact = check_departures(clusters_file(), endpoints_.cluster());
-      if (!intact) result.conflict = intact.error();
+    std::vector<ClusterView> views = endpoints_.latest_views(endpoints_.patience());
+    if (outsiders_)
+      std::ranges::move(outsiders_->latest_views(endpoints_.patience()), std::back_inserter(views));
+    std::vector<EtcdReply> replies;
+    replies.reserve(views.size());
+    for (const ClusterView& view : views) {
+      replies.push_back({format_etcd_url(view.url), view.member, view.membership.cluster,
+                         are_separate(view.membership, endpoints_.cluster())});
     }
-    return result;
+    return replies;
   }
 
  private:
-  [[nodiscard]] std::string clusters_file() const {
-    return std::filesystem::path(options_.endpoint_cache).replace_filename("etcd-clusters");
-  }
-
-  /// Compares the endpoints' `views` and those of the outsiders, and records any departures.
-  ClusterSurvey compare(std::vector<ClusterView> views) {
-    if (outsiders_)
-      std::ranges::move(outsiders_->latest_views(endpoints_.patience()), std::back_inserter(views));
-    ClusterSurvey result = compare_clusters(views, endpoints_.cluster());
-    if (options_.endpoint_cache.empty()) return result;
-    const auto recorded = record_departures(clusters_file(), views, options_.insecure);
-    if (!recorded && result.conflict) result.conflict->message += "; " + recorded.error().message;
-    return result;
-  }
-
   /// Starts to probe URLs that are not among the endpoints.
   void watch_outsiders(const std::vector<EtcdUrl>& urls) {
     if (urls == outsider_urls_) return;

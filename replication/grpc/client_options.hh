@@ -19,8 +19,7 @@ struct ClientOptions {
   /// The setting that determines `call_timeout`, for error messages. Empty if there is none.
   std::string timeout_setting{};
   /// A file that keeps the discovered endpoints, for when none of `members` is left. It is ignored
-  /// if it was written for other `members`. The file of etcd/departures.hh is next to it. Empty for
-  /// neither.
+  /// if it was written for other `members`. Empty for none.
   std::string endpoint_cache{};
 };
 

@@ -156,12 +156,10 @@ std::vector<ClusterView> Endpoints::survey() {
   return views();
 }
 
-std::vector<ClusterView> Endpoints::latest_views(Clock::duration patience,
-                                                 const std::vector<EtcdUrl>& awaited) {
+std::vector<ClusterView> Endpoints::latest_views(Clock::duration patience) {
   collect_probes();
   start_probes(kEndpointRetry);
   for (const Endpoint& endpoint : endpoints_) {
-    if (!awaited.empty() && std::ranges::count(awaited, endpoint.url) == 0) continue;
     const auto deadline = endpoint.probed_at + patience;
     while (endpoint.probe && !endpoint.view && endpoint.error.message.empty() &&
            Clock::now() < deadline)

@@ -43,9 +43,8 @@ class Endpoints {
   /// Probes all endpoints, waits for them, and returns the replies.
   [[nodiscard]] std::vector<ClusterView> survey();
   /// Returns the latest replies. Waits only for an endpoint's first probe, until that is `patience`
-  /// old. If `awaited` is not empty, it waits only for those endpoints.
-  [[nodiscard]] std::vector<ClusterView> latest_views(Clock::duration patience,
-                                                      const std::vector<EtcdUrl>& awaited = {});
+  /// old.
+  [[nodiscard]] std::vector<ClusterView> latest_views(Clock::duration patience);
   /// Returns the time after which an endpoint counts as silent, given the speed of the others.
   [[nodiscard]] Clock::duration patience() const;
 

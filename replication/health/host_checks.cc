@@ -12,9 +12,8 @@ namespace vxs::replication {
 namespace {
 
 std::string rejoin_commands(const Member& member) {
-  return fmt::format(
-      "'vxs pool add {} {}' in the restored pool, and then 'vxs pool join' on that host",
-      member.name, member.address.substr(0, member.address.rfind(':')));
+  return fmt::format("'vxs pool add {} {}' in this cluster, and then 'vxs pool join' on that host",
+                     member.name, member.address.substr(0, member.address.rfind(':')));
 }
 
 /// Reports a host whose silence a restore of etcd explains. Returns false for any other host.
@@ -23,7 +22,9 @@ bool add_host_apart(const PoolContents& pool, const Member& member, bool is_runn
   if (is_running) {
     status.add("pool-misconfigured",
                member.name + " is running, but does not use this etcd cluster.",
-               fmt::format("Do not start its VMs elsewhere. Run {}.", rejoin_commands(member)));
+               fmt::format("Do not start its VMs elsewhere. If the pool was last restored in that "
+                           "host's cluster, add and join this machine there. Otherwise, run {}.",
+                           rejoin_commands(member)));
     return true;
   }
   if (!pool.locks.awaited.contains(member.name)) return false;
@@ -32,9 +33,8 @@ bool add_host_apart(const PoolContents& pool, const Member& member, bool is_runn
       fmt::format(
           "The state of {} is unknown: it has yet to connect to this new or restored etcd cluster.",
           member.name),
-      fmt::format("It may still be running VMs. If it is up, run {}. If it is dead, run 'vxs pool "
-                  "release {}'.",
-                  rejoin_commands(member), member.name));
+      fmt::format("It may still be running VMs. If it is up, run {}. {}.", rejoin_commands(member),
+                  release_advice(pool.locks.awaited)));
   return true;
 }
 
@@ -231,9 +231,9 @@ void check_ha_stores(const PoolContents& pool, ChangeTracker& tracker, client::P
     if (!store.is_ha_store()) continue;
     const LeaderKey& key = *store.leader;
     const std::string subject = fmt::format("HA store '{}'", store.name);
-    if (key.state == LeaderKey::State::kRecovering) {
+    if (key.state == LeaderKey::State::kRecovering || pool.locks.is_restoring) {
       status.add("ha-degraded", subject + " is suspended, because etcd has lost data.",
-                 fmt::format("Run 'vxs pool recover {}'.", store.name));
+                 fmt::format("Run 'vxs pool recover --store {}'.", store.name));
     } else if (key.state != LeaderKey::State::kServing ||
                tracker.observe(subject, key.heartbeat, ha_silence_limit(key)) ==
                    ChangeTracker::Verdict::kUnchanged) {

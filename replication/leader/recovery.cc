@@ -89,6 +89,21 @@ std::string detect_rollback(const StoreState& etcd, const Lineage& witnessed) {
                      describe_position(witnessed));
 }
 
+std::string describe_discarded(const Lineage& witnessed, const Lineage& current) {
+  if (current.generation <= witnessed.generation || current.contains(witnessed)) return {};
+  Seq kept = 0;
+  for (const Lineage::Term& term : witnessed.terms) {
+    const auto same = std::ranges::find(current.terms, term.number, &Lineage::Term::number);
+    if (same != current.terms.end() && same->id == term.id) kept = std::min(term.seq, same->seq);
+  }
+  if (kept == 0)
+    return "cannot tell whether it has the acknowledged writes up to " +
+           describe_position(witnessed);
+  if (kept >= witnessed.seq()) return {};
+  return fmt::format("discarding the acknowledged writes from #{} to at least {}", kept + 1,
+                     describe_position(witnessed));
+}
+
 RecoveryPlan plan_recovery(std::string_view store, const StoreState& etcd, Reports reports) {
   std::erase_if(reports, [&](const auto& report) { return !report.acknowledges(*etcd.key); });
   const std::string options = describe_options(store, etcd.lineage, reports);

@@ -15,6 +15,9 @@ namespace vxs::replication {
 /// was wiped or restored from a backup, or "" if there is none or a recovery already covers it.
 [[nodiscard]] std::string detect_rollback(const StoreState& etcd, const Lineage& witnessed);
 
+/// Describes the writes of `witnessed` that a recovery has left out of `current`, or returns "".
+[[nodiscard]] std::string describe_discarded(const Lineage& witnessed, const Lineage& current);
+
 struct RecoveryPlan {
   /// The host whose journal has every acknowledged change. Empty if there is no such host, or if a
   /// member has not reported yet.

@@ -24,14 +24,13 @@ bool may_be_forced(const ClusterIdentity& before, const ClusterIdentity& after) 
 /// Returns the evidence that locks may have been lost, or nullptr.
 const char* find_lock_loss(const Epoch& stored, const Observation& current,
                            const Observation& last) {
-  constexpr const char* kRestored = "etcd was restored from a backup";
   constexpr const char* kForced = "etcd was reduced to one member, or forced into a new cluster";
   if (stored.number == 0) return "etcd is new or was restored from a backup";
-  if (stored.cluster.id != current.cluster.id) return kRestored;
+  if (stored.cluster.id != current.cluster.id) return Epoch::kRestored;
   if (may_be_forced(stored.cluster, current.cluster)) return kForced;
   // A later epoch already accounts for any loss that this host could detect.
   if (stored.number > last.epoch_number) return nullptr;
-  if (stored.id != last.epoch_id || current.is_behind(last)) return kRestored;
+  if (stored.id != last.epoch_id || current.is_behind(last)) return Epoch::kRestored;
   return may_be_forced(last.cluster, current.cluster) ? kForced : nullptr;
 }
 
@@ -103,7 +102,7 @@ Epoch check_epoch(const Epoch& stored, const Observation& current, const Observa
     epoch.number = std::max(stored.number, last.epoch_number) + 1;
     epoch.id = random_lock_id();
     epoch.reported.clear();
-    epoch.blocked_by = loss;
+    if (!epoch.is_restoring()) epoch.blocked_by = loss;
   }
   if (!epoch.is_open() && current.is_behind(last)) {
     for (const std::string& host : last.members) {
@@ -111,6 +110,12 @@ Epoch check_epoch(const Epoch& stored, const Observation& current, const Observa
     }
   }
   return epoch;
+}
+
+std::string release_advice(const std::set<std::string>& awaited) {
+  return fmt::format(
+      "If all missing machines are powered off now, run 'vxs pool release {} --already-fenced'",
+      fmt::join(awaited, " "));
 }
 
 Error blocked_error(const Epoch& epoch, const std::set<std::string>& members) {
@@ -123,8 +128,8 @@ Error blocked_error(const Epoch& epoch, const std::set<std::string>& members) {
                              epoch.blocked_by, fmt::join(hosts, ", ")),
       .hint =
           "start vxenstored-replicate.service there. After a restore, repeat 'vxs pool add NAME "
-          "ADDRESS' and 'vxs pool join' for a host that is running. Run 'vxs pool release HOST' "
-          "for a host that is dead"};
+          "ADDRESS' and 'vxs pool join' for a machine that is running. " +
+          release_advice(hosts)};
 }
 
 }  // namespace vxs::replication

@@ -22,15 +22,20 @@ struct ClusterIdentity {
 
 /// A period in which etcd has lost no lock. The current epoch is a key in etcd.
 struct Epoch {
+  static constexpr const char* kRestored = "etcd was restored from a backup";
+
   std::uint64_t number = 0;  ///< 0 if etcd has no valid epoch
   std::string id{};          ///< random, because a restore can cause a number to be used twice
   ClusterIdentity cluster{};
-  /// Hosts that must report although they are not members: the restore has lost their membership.
+  /// Machines that are awaited although they are not members: hosts whose membership the restore
+  /// has lost, and witnesses that have yet to join.
   std::set<std::string> lost_hosts{};
   std::set<std::string> reported{};  ///< includes the hosts that have been declared dead
   std::string blocked_by{};          ///< the event that started the epoch; empty once it is open
 
   [[nodiscard]] bool is_open() const noexcept { return number != 0 && blocked_by.empty(); }
+  /// Returns whether it is blocked by a definite restore, which also stops the HA store.
+  [[nodiscard]] bool is_restoring() const noexcept { return blocked_by == kRestored; }
   /// Returns the hosts that have yet to report, given the members of the pool.
   [[nodiscard]] std::set<std::string> awaited(std::set<std::string> members) const;
   /// Records the report or the death of `host`, and opens the epoch if no host is awaited.
@@ -70,6 +75,9 @@ struct Observation {
 /// REQUIRES: `last` was loaded before `stored` and `current` were read.
 [[nodiscard]] Epoch check_epoch(const Epoch& stored, const Observation& current,
                                 const Observation& last);
+
+/// Returns the advice, without a full stop, for ending the wait for the `awaited` machines.
+[[nodiscard]] std::string release_advice(const std::set<std::string>& awaited);
 
 /// Explains why `epoch` grants no locks, with advice.
 /// The kind is kIo, and the code is EBUSY while hosts are awaited.

@@ -20,8 +20,8 @@ std::string LockReport::key() const {
 }
 
 std::string LockReport::value() const {
-  return fmt::format("sequence={} interval-ms={} time={} error={}", sequence, interval.count(),
-                     time, error);
+  return fmt::format("sequence={} interval-ms={} time={} confirmed={:d} error={}", sequence,
+                     interval.count(), time, is_confirmed, error);
 }
 
 ReadRequest lock_reports_request(const std::string& host) {
@@ -48,6 +48,9 @@ std::optional<LockReport> parse_lock_report(const KeyValue& entry) {
     report.interval = kLockHeartbeatInterval;
     report.error = "its report in etcd is malformed";
   }
+  // 0.4.0 lacks this field, and reports an error to a cluster that it does not use.
+  const bool is_confirmed = fields.number<int>("confirmed") == 1;
+  report.is_confirmed = fields.is_valid() ? is_confirmed : report.error.empty();
   return report;
 }
 

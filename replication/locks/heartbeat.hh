@@ -19,8 +19,9 @@ struct LockReport {
   std::uint64_t sequence = 0;  ///< counts the host's successful syncs, across its boots
   std::chrono::milliseconds interval = kLockHeartbeatInterval;  ///< between its heartbeats
   std::int64_t time = 0;      ///< in Unix seconds by the host's clock; never affects a lock
-  std::string error{};        ///< a problem with the host's local files, in printable ASCII
+  std::string error{};        ///< a problem with the host's locks, in printable ASCII
   std::int64_t revision = 0;  ///< of the key; 0 if it does not exist
+  bool is_confirmed = false;  ///< the machine has confirmed this cluster; see confirmation.hh
 
   [[nodiscard]] std::string key() const;
   [[nodiscard]] std::string value() const;

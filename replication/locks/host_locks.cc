@@ -10,6 +10,7 @@
 #include <tuple>
 
 #include "protocol/escape.hh"
+#include "replication/locks/confirmation.hh"
 #include "replication/pool/members.hh"
 #include "store/base/error_text.hh"
 
@@ -236,12 +237,8 @@ Result<LocalLock::State> HostLocks::attach(const Attachment& attachment,
 }
 
 Result<void> HostLocks::try_grant(const Attachment& attachment, const std::string& id) {
-  if (attachment.override_unavailable) {
-    Result<void> single = check_one_cluster(etcd_);
-    if (!single && (single.error().kind != Error::Kind::kIo || single.error().code != EBUSY))
-      return single;
+  if (attachment.override_unavailable)
     VXS_TRY(check_listed_holders(etcd_, machine_, attachment, id));
-  }
   const LockView view = VXS_TRY(check_ready());
   const auto add_claim = [&](Holders& holders) -> Result<void> {
     const LocalLocks local = VXS_TRY(update_local_locks(machine_));
@@ -318,6 +315,7 @@ Result<LockView> HostLocks::checked_view() {
   // An epoch would not wait for this host's locks.
   if (!view->observation.members.contains(machine_.host))
     return rejected(not_a_member(machine_.host));
+  VXS_TRY(check_confirmed(etcd_, machine_, view->observation.cluster.id));
   if (has_rejoined(view->epoch, view->observation, local.last_seen, view->added_at)) {
     VXS_TRY(update_local_locks(machine_, [&local](LocalLocks& record) {
       if (record.last_seen == local.last_seen) record.last_seen = {};
@@ -325,15 +323,16 @@ Result<LockView> HostLocks::checked_view() {
     local.last_seen = {};
     scan_.reset();
   }
-  VXS_TRY(write_epoch(etcd_, *view, check_epoch(view->epoch, view->observation, local.last_seen)));
+  Epoch epoch = check_epoch(view->epoch, view->observation, local.last_seen);
+  // A witness has no locks to report, so it only needs to join.
+  std::erase_if(epoch.lost_hosts, [&view](const std::string& name) {
+    return view->has_witness(name) && view->has_voter(name);
+  });
+  VXS_TRY(write_epoch(etcd_, *view, epoch));
   return view;
 }
 
 Result<LockView> HostLocks::check_ready() {
-  if (const Result<void> single = check_one_cluster(etcd_); !single) {
-    watches_.clear();
-    return tl::unexpected(single.error());
-  }
   LockView view = VXS_TRY(checked_view());
   const LocalLocks local = VXS_TRY(update_local_locks(machine_));
   const bool is_only_boot =
@@ -360,6 +359,8 @@ Result<LockSyncResult> HostLocks::sync(std::chrono::milliseconds timeout) {
     if (result.error().kind == Error::Kind::kDamaged) {
       // The host cannot report its locks, but its VMs are still running.
       VXS_TRY(send_heartbeat_only(result.error().text()));
+    } else if (result.error().code == EBUSY) {
+      VXS_TRY(send_heartbeat_only(result.error().message));
     }
     return result;
   });
@@ -367,9 +368,17 @@ Result<LockSyncResult> HostLocks::sync(std::chrono::milliseconds timeout) {
 
 Result<void> HostLocks::send_heartbeat_only(const std::string& problem) {
   LockView view = VXS_TRY(read_lock_view(etcd_, machine_.host));
-  if (!view.observation.members.contains(machine_.host))
+  if (!view.observation.members.contains(machine_.host) && !view.has_witness(machine_.host))
     return rejected(not_a_member(machine_.host));
-  return send_heartbeat(view, problem);
+  return send_heartbeat(view, problem, false);
+}
+
+Result<LockSyncResult> HostLocks::sync_witness() {
+  LockView view = VXS_TRY(read_lock_view(etcd_, machine_.host));
+  const Result<void> confirmed = check_confirmed(etcd_, machine_, view.observation.cluster.id);
+  VXS_TRY(send_heartbeat(view, "", confirmed.has_value()));
+  VXS_TRY(confirmed);
+  return LockSyncResult();
 }
 
 Result<LockSyncResult> HostLocks::try_sync() {
@@ -397,7 +406,7 @@ Result<LockSyncResult> HostLocks::try_sync() {
   VXS_TRY(write_epoch(etcd_, view, epoch));
 
   view.observation.sequence = std::max(view.observation.sequence, local.last_seen.sequence) + 1;
-  VXS_TRY(send_heartbeat(view, local.warning));
+  VXS_TRY(send_heartbeat(view, local.warning, true));
   const LocalLocks updated = VXS_TRY(update_local_locks(machine_, [&view](LocalLocks& record) {
     remember_observation(record, view.observation);
     record.releases = merge_releases(record.releases, view.releases);
@@ -516,15 +525,17 @@ Result<Holders> HostLocks::sync_disk(const std::string& disk, const LockView& vi
   return result;
 }
 
-Result<void> HostLocks::send_heartbeat(LockView& view, const std::string& error) {
+Result<void> HostLocks::send_heartbeat(LockView& view, const std::string& error, bool confirms) {
+  // A witness holds no locks, so all of its boots share one key.
   const LockReport report{.host = machine_.host,
-                          .boot_id = machine_.boot_id,
+                          .boot_id = view.has_witness(machine_.host) ? "witness" : machine_.boot_id,
                           .sequence = view.observation.sequence,
                           .interval = interval_,
                           .time = std::time(nullptr),
-                          .error = protocol::escaped(error)};
+                          .error = protocol::escaped(error),
+                          .is_confirmed = confirms};
   // The second guard keeps a delayed commit from lowering the sequence, as a restore would.
-  const LockReport* const previous = view.find_report(machine_.boot_id);
+  const LockReport* const previous = view.find_report(report.boot_id);
   const Transaction transaction{
       .guards = {view.epoch_guard, {report.key(), previous == nullptr ? 0 : previous->revision}},
       .puts = {{report.key(), report.value()}}};

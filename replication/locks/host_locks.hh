@@ -68,6 +68,9 @@ class HostLocks {
   /// earlier boot only after several calls have found no heartbeat from that boot.
   [[nodiscard]] Result<LockSyncResult> sync(std::chrono::milliseconds timeout);
 
+  /// Replaces sync() on a witness, whose heartbeats only confirm the cluster for other machines.
+  [[nodiscard]] Result<LockSyncResult> sync_witness();
+
   /// Makes one attempt to show that this machine is running, although `problem` keeps it from
   /// reporting its locks.
   [[nodiscard]] Result<void> send_heartbeat_only(const std::string& problem);
@@ -76,6 +79,7 @@ class HostLocks {
   [[nodiscard]] Result<LockView> check_ready();
 
   /// Makes one attempt to read this host's view. Starts a new epoch if etcd may have lost locks.
+  /// Fails unless the cluster is confirmed.
   [[nodiscard]] Result<LockView> checked_view();
 
  private:
@@ -97,7 +101,8 @@ class HostLocks {
   /// Makes one lock match the local record, and returns its holders.
   Result<Holders> sync_disk(const std::string& disk, const LockView& view);
   /// Writes this boot's report with the sequence number in `view`, and updates `view`.
-  Result<void> send_heartbeat(LockView& view, const std::string& error);
+  /// Set `confirms` only if the cluster of `view` is confirmed.
+  Result<void> send_heartbeat(LockView& view, const std::string& error, bool confirms);
 
   Etcd& etcd_;
   Machine machine_;

@@ -143,17 +143,7 @@ LocalLocks new_lock_record(const Machine& machine, const LockFile& saved) {
 Result<LocalLocks> update_lock_files(const Machine& machine,
                                      const std::function<void(LocalLocks&)>& change,
                                      LockUpdate update) {
-  std::error_code error;
-  std::filesystem::create_directories(machine.state_dir,
-                                      error);  // a failure causes a warning below
-  std::filesystem::create_directories(machine.run_dir, error);
-  if (error) return os_error("cannot create", machine.run_dir, error.value());
-  // Other users could open the directory and lock it, but they cannot open this file.
-  const std::string mutex_path = machine.run_dir + "/.lock";
-  const Descriptor mutex(::open(mutex_path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
-  if (!mutex || ::flock(mutex.get(), LOCK_EX) != 0) {
-    return os_error("cannot lock", mutex_path, errno);
-  }
+  const Descriptor mutex = VXS_TRY(lock_local_files(machine, ".lock"));
   const auto env = make_posix_env();
   const std::string path = machine.run_dir + "/attached";
   const LockFile attached = VXS_TRY(read_lock_file(*env, path));
@@ -204,6 +194,21 @@ Result<Machine> this_machine(std::string host, std::string run_dir, std::string 
   std::string hardware_id(trim(read_text("/sys/class/dmi/id/product_uuid").value_or("")));
   return Machine{std::move(host), std::move(boot_id), std::move(hardware_id), std::move(run_dir),
                  std::move(state_dir)};
+}
+
+Result<Descriptor> lock_local_files(const Machine& machine, const std::string& name) {
+  std::error_code error;
+  std::filesystem::create_directories(machine.state_dir,
+                                      error);  // a write reports any failure
+  std::filesystem::create_directories(machine.run_dir, error);
+  if (error) return os_error("cannot create", machine.run_dir, error.value());
+  // Other users could open the directory and lock it, but they cannot open this file.
+  const std::string mutex_path = machine.run_dir + '/' + name;
+  Descriptor mutex(::open(mutex_path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+  if (!mutex || ::flock(mutex.get(), LOCK_EX) != 0) {
+    return os_error("cannot lock", mutex_path, errno);
+  }
+  return mutex;
 }
 
 LocalLock* LocalLocks::find(const std::string& id) {

@@ -16,6 +16,7 @@
 #include "replication/locks/disk_lock.hh"
 #include "replication/locks/epoch.hh"
 #include "replication/locks/release_list.hh"
+#include "store/base/descriptor.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {
@@ -31,6 +32,8 @@ struct Machine {
 /// Returns the machine on which this process runs.
 [[nodiscard]] Result<Machine> this_machine(std::string host, std::string run_dir,
                                            std::string state_dir);
+/// Creates the machine's directories, and locks the file `name` in its run directory.
+[[nodiscard]] Result<Descriptor> lock_local_files(const Machine& machine, const std::string& name);
 
 struct LocalLock {
   enum class State : char {

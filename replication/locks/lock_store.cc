@@ -6,7 +6,7 @@
 #include <cerrno>
 
 #include "protocol/escape.hh"
-#include "replication/pool/members.hh"
+#include "replication/etcd/discovery.hh"
 
 namespace vxs::replication {
 namespace {
@@ -67,12 +67,23 @@ const LockReport* LockView::find_report(const std::string& boot_id) const {
   return found == reports.end() ? nullptr : &*found;
 }
 
+bool LockView::has_voter(const std::string& name) const {
+  return std::ranges::count(voters, name, &EtcdMember::name) > 0;
+}
+
+bool LockView::has_witness(const std::string& name) const {
+  const auto found = std::ranges::find(machines, name, &PoolMachine::name);
+  return found != machines.end() && found->is_witness;
+}
+
 Result<LockView> read_lock_view(Etcd& etcd, const std::string& host) {
-  const std::array requests{ReadRequest{.from = kEpochKey}, members_request(),
+  const std::array requests{ReadRequest{.from = kEpochKey}, machines_request(),
                             lock_reports_request(host), ReadRequest{.from = kReleasesKey}};
   const std::vector<Page> pages = VXS_TRY(etcd.read_batch(requests));
   const EtcdMembership cluster = VXS_TRY(etcd.membership());
+  if (cluster.cluster != pages.at(0).cluster) return io_error(kClusterChanged);
   LockView view;
+  view.machines = parse_machines(pages.at(1));
   view.epoch_guard = guard_unchanged(kEpochKey, pages.at(0));
   view.epoch = parse_epoch(view.epoch_guard.value).value_or(Epoch{});
   view.releases_guard = guard_unchanged(kReleasesKey, pages.at(3));
@@ -83,7 +94,9 @@ Result<LockView> read_lock_view(Etcd& etcd, const std::string& host) {
   observation.revision = pages.at(0).revision;
   observation.cluster.id = cluster.cluster;
   for (const EtcdMember& member : cluster.members) {
-    if (!member.is_learner) observation.cluster.voters.insert(fmt::format("{:x}", member.id));
+    if (member.is_learner) continue;
+    view.voters.push_back(member);
+    observation.cluster.voters.insert(fmt::format("{:x}", member.id));
   }
   for (const Member& member : parse_members(pages.at(1))) {
     observation.members.insert(member.name);
@@ -128,23 +141,16 @@ Result<std::int64_t> commit_or_fail(Etcd& etcd, const Transaction& transaction) 
   return io_error("another client changed the locks at the same time", EAGAIN);
 }
 
-Result<std::vector<std::string>> read_etcd_urls(Etcd& etcd) {
-  const std::vector<PoolMachine> machines = VXS_TRY(read_machines(etcd));
-  std::vector<std::string> urls;
-  for (const PoolMachine& machine : machines) {
+std::vector<EtcdMember> etcd_machines(const LockView& view) {
+  std::vector<EtcdMember> servers = view.voters;
+  for (const PoolMachine& machine : view.machines) {
     const auto address = parse_address(machine.address);
-    if (machine.runs_etcd && address)
-      urls.push_back("https://" + address->substr(0, address->rfind(':')));
+    // Only simulated hosts have loopback addresses, and they share one server.
+    if (!machine.runs_etcd || !address || is_loopback(*address)) continue;
+    const std::string host = address->substr(0, address->rfind(':'));
+    servers.push_back({.name = machine.name, .urls = {fmt::format("https://{}:2379", host)}});
   }
-  return urls;
-}
-
-Result<void> check_one_cluster(Etcd& etcd) {
-  const auto urls = read_etcd_urls(etcd);
-  const ClusterSurvey survey = etcd.survey(urls.value_or(std::vector<std::string>{}));
-  if (survey.conflict) return tl::unexpected(*survey.conflict);
-  if (!urls) return tl::unexpected(urls.error());
-  return {};
+  return servers;
 }
 
 Error with_outage_advice(Error error) {
@@ -167,10 +173,8 @@ Result<PoolLocks> read_pool_locks(Etcd& etcd) {
     locks.blocked = blocked_error(epoch, view.observation.members).text();
     locks.awaited = epoch.awaited(view.observation.members);
   }
-  if (const auto single = check_one_cluster(etcd); !single) {
-    if (single.error().code != EBUSY) return tl::unexpected(single.error());
-    locks.blocked = single.error().text();
-  }
+  locks.is_restoring = epoch.is_restoring();
+  locks.cluster = view.observation.cluster.id;
   return locks;
 }
 

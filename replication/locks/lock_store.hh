@@ -16,6 +16,7 @@
 #include "replication/locks/epoch.hh"
 #include "replication/locks/heartbeat.hh"
 #include "replication/locks/release_list.hh"
+#include "replication/pool/members.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {
@@ -24,6 +25,7 @@ namespace vxs::replication {
 inline constexpr const char* kLockPrefix = "/vxs/lock/disk/";
 /// Deleting this key starts a new epoch.
 inline constexpr const char* kEpochKey = "/vxs/lock/epoch";
+inline constexpr const char* kClusterChanged = "the etcd cluster changed during the request";
 
 /// The holders of each disk, by identity; nullopt if the value is malformed.
 using LockTable = std::map<std::string, std::optional<Holders>>;
@@ -46,7 +48,11 @@ struct LockView {
   std::int64_t added_at = 0;  ///< the revision of the host's member key
   ReleaseList releases;
   Guard releases_guard;
+  std::vector<PoolMachine> machines;
+  std::vector<EtcdMember> voters;
 
+  [[nodiscard]] bool has_voter(const std::string& name) const;
+  [[nodiscard]] bool has_witness(const std::string& name) const;
   /// Returns the report of a boot, or nullptr.
   [[nodiscard]] const LockReport* find_report(const std::string& boot_id) const;
 };
@@ -61,12 +67,9 @@ struct LockView {
 /// Commits `transaction` and returns its revision. The error code is EAGAIN if a guard has failed.
 [[nodiscard]] Result<std::int64_t> commit_or_fail(Etcd& etcd, const Transaction& transaction);
 
-/// Returns the URLs at which the pool's hosts run etcd. After a restore, they include servers that
-/// the cluster does not list.
-[[nodiscard]] Result<std::vector<std::string>> read_etcd_urls(Etcd& etcd);
-/// Fails if this host can reach two clusters, which could each grant the same lock, or has seen a
-/// member depart for another one. See compare_clusters() and check_departures() for those errors.
-[[nodiscard]] Result<void> check_one_cluster(Etcd& etcd);
+/// Returns etcd's voting members, and then the machines that are registered as running etcd, with
+/// the ID 0. After a restore, those include servers that the cluster does not list.
+[[nodiscard]] std::vector<EtcdMember> etcd_machines(const LockView& view);
 /// Adds a hint to a kIo error that has none.
 [[nodiscard]] Error with_outage_advice(Error error);
 
@@ -76,6 +79,8 @@ struct PoolLocks {
   std::vector<LockReport> reports;
   std::optional<std::string> blocked;  ///< why no new lock is granted, with advice
   std::set<std::string> awaited{};     ///< the hosts that have not reported since a restore
+  bool is_restoring = false;           ///< see Epoch
+  std::uint64_t cluster = 0;           ///< the ID of the etcd cluster
 };
 [[nodiscard]] Result<PoolLocks> read_pool_locks(Etcd& etcd);
 

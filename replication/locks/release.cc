@@ -13,44 +13,66 @@ namespace {
 /// Silence proves nothing while etcd rejects writes, so a release tests that with this key.
 constexpr const char* kWriteProbeKey = "/vxs/lock/probe";
 
-/// One run of release_host().
+/// The steps of release_hosts() for one host, in order.
 class HostRelease {
  public:
   HostRelease(Etcd& etcd, const Machine& caller, const ReleaseRequest& request)
       : etcd_(etcd), caller_(caller), request_(request) {}
 
-  Result<bool> run() {
+  /// `is_awaited` is set if the release is to end an epoch's wait for the host.
+  Result<void> prepare(bool is_awaited) {
+    is_awaited_ = is_awaited;
     VXS_TRY(retry_for(request_.timeout, [this] { return select(); }));
-    if (request_.disk.empty() || !writing_boots_.empty()) {
-      if (request_.host == caller_.host &&
-          (needs_dead_host_ || writing_boots_.contains(caller_.boot_id))) {
-        return rejected("it is this host",
-                        "shut down the VM, or release the lock of a saved VM with --disk");
-      }
-      VXS_TRY(await_silence());
-      VXS_TRY(retry_for(request_.timeout, [this] { return check_one_cluster(etcd_); }));
-      if (request_.fence) {
-        VXS_TRY(request_.fence());
-      } else if (needs_dead_host_ && request_.check_is_off) {
-        VXS_TRY(request_.check_is_off());
-      }
+    if (needs_silence() && request_.host == caller_.host &&
+        (needs_dead_host_ || writing_boots_.contains(caller_.boot_id))) {
+      return rejected("it is this host",
+                      "shut down the VM, or release the lock of a saved VM with --disk");
     }
+    return {};
+  }
+
+  /// Returns the time to wait before the next call, or zero once the host counts as silent.
+  Result<std::chrono::microseconds> poll_silence() {
+    if (!needs_silence()) return {};
+    const std::int64_t revision = VXS_TRY(retry_for(request_.timeout, [this] {
+      auto latest = read_heartbeats();
+      if (!latest) watch_ = {};
+      return latest;
+    }));
+    const auto verdict = watch_.observe(revision, interval_);
+    if (verdict == HeartbeatWatch::Verdict::kSilent) return {};
+    if (verdict == HeartbeatWatch::Verdict::kUndecided)
+      return std::chrono::microseconds(interval_) / 4;
+    return rejected(request_.host + " is sending heartbeats, so its VMs may be running",
+                    is_awaited_
+                        ? "let it report its locks: repeat 'vxs pool add NAME ADDRESS' and "
+                          "'vxs pool join' for it"
+                        : "check the host's name; shut down the VMs there, or power the host off");
+  }
+
+  [[nodiscard]] Result<void> fence() const {
+    if (!needs_silence()) return {};
+    if (request_.fence) return request_.fence();
+    if (needs_dead_host_ && request_.check_is_off) return request_.check_is_off();
+    return {};
+  }
+
+  Result<void> release_locks() {
     for (const auto& lock : locks_) {
       VXS_TRY(retry_for(request_.timeout, [&] { return release(lock.first, lock.second); }));
       if (!request_.on_released) continue;
       for (const Holder& holder : lock.second) request_.on_released(lock.first, holder);
     }
-    VXS_TRY(add_to_list());
-    if (waiting_epoch_.empty()) return false;
-    VXS_TRY(retry_for(request_.timeout, [this] { return declare_dead(); }));
-    return true;
+    return add_to_list();
   }
 
  private:
+  [[nodiscard]] bool needs_silence() const {
+    return request_.disk.empty() || !writing_boots_.empty();
+  }
+
   /// Determines the scope of the release.
   Result<void> select() {
-    VXS_TRY(check_one_cluster(etcd_));
-    const LockView own = VXS_TRY(HostLocks(etcd_, caller_).checked_view());
     const LockView view = VXS_TRY(read_lock_view(etcd_, request_.host));
     const LockTable table = VXS_TRY(read_lock_table(etcd_));
     first_view_ = view;
@@ -63,11 +85,7 @@ class HostRelease {
         if (!holder.is_saved()) writing_boots_.insert(holder.boot_id);
       }
     }
-    if (request_.disk.empty() &&
-        own.epoch.awaited(own.observation.members).contains(request_.host)) {
-      waiting_epoch_ = own.epoch.id;
-    }
-    if (locks_.empty() && waiting_epoch_.empty()) {
+    if (locks_.empty() && !is_awaited_) {
       return not_found(fmt::format("{} holds no {}", request_.host,
                                    request_.disk.empty() ? "locks" : "lock on that disk"),
                        "'vxs pool locks' lists the hosts and the disks");
@@ -78,26 +96,6 @@ class HostRelease {
     needs_dead_host_ = request_.disk.empty() || request_.fence || view.reports.empty() ||
                        std::ranges::any_of(view.reports, is_writing);
     return {};
-  }
-
-  Result<void> await_silence() {
-    for (HeartbeatWatch watch;; std::this_thread::sleep_for(interval_ / 4)) {
-      const std::int64_t revision = VXS_TRY(retry_for(request_.timeout, [&] {
-        auto latest = read_heartbeats();
-        if (!latest) watch = {};
-        return latest;
-      }));
-      const auto verdict = watch.observe(revision, interval_);
-      if (verdict == HeartbeatWatch::Verdict::kSilent) return {};
-      if (verdict == HeartbeatWatch::Verdict::kAlive) {
-        return rejected(
-            "it is sending heartbeats, so its VMs may be running",
-            waiting_epoch_.empty()
-                ? "check the host's name; shut down the VMs there, or power the host off"
-                : "let it report its locks: repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' "
-                  "for it");
-      }
-    }
   }
 
   /// Returns the revision of the latest heartbeat that would forbid the release.
@@ -163,31 +161,77 @@ class HostRelease {
     });
   }
 
-  Result<void> declare_dead() {
-    LockView view = VXS_TRY(read_lock_view(etcd_, request_.host));
-    if (view.epoch.id != waiting_epoch_)
-      return rejected("etcd was restored in the meantime", "repeat this command");
-    Epoch epoch = view.epoch;
-    epoch.account_for(request_.host, view.observation.members);
-    return write_epoch(etcd_, view, epoch);
-  }
-
   Etcd& etcd_;
   const Machine& caller_;
   const ReleaseRequest& request_;
   std::map<std::string, Holders> locks_;  ///< the holders to remove, by disk
   std::set<std::string> writing_boots_;   ///< the boots of those that are not saved
-  std::string waiting_epoch_;             ///< the ID of the epoch, if it waits for the host
-  bool needs_dead_host_ = true;           ///< otherwise only `writing_boots_` must be silent
-  LockView first_view_;                   ///< as select() has read it
+  bool is_awaited_ = false;
+  HeartbeatWatch watch_;
+  bool needs_dead_host_ = true;  ///< otherwise only `writing_boots_` must be silent
+  LockView first_view_;          ///< as select() has read it
   std::chrono::milliseconds interval_ = kLockHeartbeatInterval;
-  std::int64_t silent_until_ = 0;  ///< etcd's revision at the end of await_silence()
+  std::int64_t silent_until_ = 0;  ///< etcd's revision at the last poll_silence()
 };
+
+/// Returns the machines that `requests` declare dead in a blocked epoch: all or none.
+Result<std::set<std::string>> select_awaited(const LockView& view, const Machine& caller,
+                                             const std::vector<ReleaseRequest>& requests) {
+  std::set<std::string> missing = view.epoch.awaited(view.observation.members), named;
+  missing.erase(caller.host);
+  bool uses_fence = false;
+  for (const ReleaseRequest& request : requests) {
+    if (!request.disk.empty() || !missing.contains(request.host)) continue;
+    named.insert(request.host);
+    if (request.fence) uses_fence = true;
+  }
+  if (named.empty() || (named == missing && !uses_fence)) return named;
+  return rejected(
+      fmt::format("{}, so all missing machines must be off at the same time, which a fence "
+                  "command does not ensure",
+                  view.epoch.blocked_by),
+      "repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' for those that are running. " +
+          release_advice(missing));
+}
+
+Result<void> await_silence(std::vector<HostRelease>& releases) {
+  for (;;) {
+    std::chrono::microseconds pause{};
+    for (HostRelease& release : releases) {
+      const auto wanted = VXS_TRY(release.poll_silence());
+      pause = std::max(pause, wanted);
+    }
+    if (pause.count() == 0) return {};
+    std::this_thread::sleep_for(pause);
+  }
+}
 
 }  // namespace
 
-Result<bool> release_host(Etcd& etcd, const Machine& caller, const ReleaseRequest& request) {
-  return HostRelease(etcd, caller, request).run();
+Result<std::set<std::string>> release_hosts(Etcd& etcd, const Machine& caller,
+                                            const std::vector<ReleaseRequest>& requests) {
+  const auto timeout = requests.front().timeout;
+  const auto read_view = [&] { return HostLocks(etcd, caller).checked_view(); };
+  const LockView first = VXS_TRY(retry_for(timeout, read_view));
+  std::set<std::string> awaited = VXS_TRY(select_awaited(first, caller, requests));
+  std::vector<HostRelease> releases;
+  for (const ReleaseRequest& request : requests)
+    VXS_TRY(releases.emplace_back(etcd, caller, request).prepare(awaited.contains(request.host)));
+  VXS_TRY(await_silence(releases));
+  VXS_TRY(retry_for(timeout, read_view));  // silence in another cluster proves nothing
+  for (const HostRelease& release : releases) VXS_TRY(release.fence());
+  for (HostRelease& release : releases) VXS_TRY(release.release_locks());
+  if (awaited.empty()) return awaited;
+  VXS_TRY(retry_for(timeout, [&]() -> Result<void> {
+    LockView view = VXS_TRY(read_view());
+    Epoch epoch = view.epoch;
+    if (epoch.id != first.epoch.id)
+      return rejected("etcd was restored in the meantime", "repeat this command");
+    VXS_TRY(select_awaited(view, caller, requests));
+    for (const std::string& host : awaited) epoch.account_for(host, view.observation.members);
+    return write_epoch(etcd, view, epoch);
+  }));
+  return awaited;
 }
 
 }  // namespace vxs::replication

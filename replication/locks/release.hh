@@ -4,6 +4,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -26,15 +27,18 @@ struct ReleaseRequest {
   std::chrono::milliseconds timeout{15'000};  ///< for each operation in etcd
 };
 
-/// Confirms that the host sends no heartbeats, fences it, and releases the locks that it held
-/// before the call. Returns true if it has also ended a blocked epoch's wait for the host.
+/// Confirms that the hosts send no heartbeats, fences them, and releases the locks that they held
+/// before the call. Returns those for which a blocked epoch has waited. Such an epoch's missing
+/// machines must be released together and without `fence`: one that is running, or has only been
+/// reset, could confirm an obsolete cluster for the others.
 ///
 /// A live host's lock on one disk can be released in two cases: the VM is saved; or the lock is
 /// from a boot that sends no heartbeats, and `fence` is empty. Neither case fences the host.
 ///
 /// Errors: kNotFound if there is nothing to release; kRejected if the host is alive; that of
 /// `fence`.
-[[nodiscard]] Result<bool> release_host(Etcd& etcd, const Machine& caller,
-                                        const ReleaseRequest& request);
+/// REQUIRES: `requests` is not empty.
+[[nodiscard]] Result<std::set<std::string>> release_hosts(
+    Etcd& etcd, const Machine& caller, const std::vector<ReleaseRequest>& requests);
 
 }  // namespace vxs::replication

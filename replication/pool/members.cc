@@ -101,6 +101,7 @@ std::vector<PoolMachine> parse_machines(const Page& page) {
     std::string_view value = key.value;
     // `etcdctl put` keeps the newline of a value that it reads from standard input.
     for (std::string_view field : split(consume_until(value, '\n'), ' ')) {
+      if (field.starts_with("etcd=")) machine.is_registered_by_hand = false;
       if (field == "etcd=yes") machine.runs_etcd = true;
       if (consume_prefix(field, "address=") && parse_address(field)) machine.address = field;
     }
@@ -109,10 +110,12 @@ std::vector<PoolMachine> parse_machines(const Page& page) {
   return machines;
 }
 
+ReadRequest machines_request() {
+  return {.from = std::string(kMemberKeyPrefix), .to = end_of_prefix(kWitnessRecordPrefix)};
+}
+
 Result<std::vector<PoolMachine>> read_machines(Etcd& etcd) {
-  const ReadRequest request{.from = std::string(kMemberKeyPrefix),
-                            .to = end_of_prefix(kWitnessRecordPrefix)};
-  const Page page = VXS_TRY(etcd.read(request));
+  const Page page = VXS_TRY(etcd.read(machines_request()));
   return parse_machines(page);
 }
 

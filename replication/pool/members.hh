@@ -61,12 +61,15 @@ struct PoolMachine {
   std::string address{};   ///< as registered, for parse_address(); empty if it is invalid
   bool runs_etcd = false;  ///< false for a host that was registered by hand
   bool is_witness = false;
-  std::int64_t revision = 0;  ///< etcd revision that last modified its key
+  std::int64_t revision = 0;          ///< etcd revision that last modified its key
+  bool is_registered_by_hand = true;  ///< as with the user's own etcd: it has no field `etcd`
 
   [[nodiscard]] std::string key() const;
   [[nodiscard]] std::string value() const;
 };
 
+/// Returns the request that reads the members and the witnesses.
+[[nodiscard]] ReadRequest machines_request();
 /// Returns the machines among the keys of `page`. Ignores unknown fields, which a later version may
 /// add, and keys whose name no machine can have.
 [[nodiscard]] std::vector<PoolMachine> parse_machines(const Page& page);

@@ -69,7 +69,7 @@ def replace_ca(options):
         sync(local.NEXT_CREDENTIALS.parent)
 
     if not local.NEXT_CREDENTIALS.exists():
-        commands.connect_as_root(machine, options).members()  # needs a quorum
+        commands.connect_as_root(machine, options).records("check-confirmed", machine)
         plan.add("suspend the hosts' access to etcd", _lock_out_hosts, etcd)
         plan.add("remove the other etcd members", _remove_other_members, etcd, machine)
         plan.add("create a new CA and new keys", create)

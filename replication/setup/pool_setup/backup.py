@@ -109,15 +109,15 @@ def restore(options):
     checked = (local.known_etcd_addresses() | _etcd_addresses(machines)
                | {host.address for host in options.added})
     _check_others_are_stopped(machine, checked)
-    plan = Plan(f"etcd is running on {machine.name} alone. New disk locks are blocked until every "
-                "host has reported its locks.")
+    plan = Plan(f"etcd is running on {machine.name} alone. New disk locks and the HA store wait "
+                "until every machine has joined again or is released.")
     if certificates.CA_CERTIFICATE not in installed:
         plan.conclusion += ("\nThe pool uses the backup's CA. If you have replaced the CA since the "
                             "backup, replace it again now.")
 
     def block():
         etcd = Etcd([machine.url(MAINTENANCE_PORT)], local.DIRECTORY, options.timeout)
-        etcd.records("block-locks")
+        etcd.records("restore", machine)
         invitations.revoke(etcd)
         if is_ca_replaced:
             authority.reset_access(etcd)

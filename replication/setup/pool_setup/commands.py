@@ -83,6 +83,7 @@ def add_service_steps(plan, etcd, machine):
     def start():
         local.restart_running_services()
         run("systemctl", "enable", "--now", "vxenstored-replicate")
+        etcd.records("check-confirmed", machine)
         if not machine.is_witness:  # which only keeps copies
             membership.wait_for_heartbeat(etcd, machine)
     plan.add(f"write {local.CONFIG}", configure)
@@ -129,6 +130,7 @@ def create(options):
     plan = Plan(f"{machine.name} is in the pool. Add a host with 'vxs pool add NAME ADDRESS'.")
     add_install_step(plan, state, certificates.issue(machine, credentials))
     plan.add(f"start vxenstored-etcd.service at {machine.url()}", start_etcd)
+    plan.add("record the etcd cluster", etcd.records, "join", machine)
     plan.add("enable authentication in etcd", membership.enable_authentication, etcd)
     plan.add(f"register {machine.name} as {machine.role}", membership.register, etcd, machine)
     plan.add("keep copies of the histories on the machines that run etcd",
@@ -158,6 +160,7 @@ def _machine_to_add(options, machines):
 def add(options):
     this = local_etcd_member()
     etcd = connect_as_root(this, options)
+    etcd.records("check-confirmed", this)
     machine = _machine_to_add(options, membership.read_machines(etcd))
     if machine == this:
         raise Error("it is this machine", "to renew its certificates, run 'vxs pool renew'")
@@ -243,6 +246,8 @@ def join(options):
 
     add_install_step(plan, state, credentials)
     plan.add(f"remove the keys from {options.file}", invalidate)
+    # The machine must stop working in any other cluster before this one counts it as joined.
+    plan.add("record the etcd cluster", etcd.records, "join", machine)
     if machine.runs_etcd:
         _add_etcd_steps(plan, etcd, state)
     add_service_steps(plan, etcd, machine)
@@ -293,6 +298,7 @@ def remove(options):
     if options.name == this.name:
         raise Error("it is this machine", "run this command on another machine that runs etcd")
     etcd = connect_as_root(this, options)
+    etcd.records("check-confirmed", this)
     machines = membership.read_machines(etcd)
     if not (machine := machines.get(options.name)):
         raise Error(f"it is not in the pool, which consists of {', '.join(machines)}")

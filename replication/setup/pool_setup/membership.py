@@ -41,13 +41,12 @@ def revoke(etcd, machine):
 
 
 def check_has_no_locks(etcd, machine):
-    if machine.is_witness:
-        return
     # An interrupted removal may have blocked the locks itself, by leaving one etcd member. It had
     # checked the locks before it deleted the role.
     if etcd.call("role", "get", machine.name, ignore="not found") is not None:
         etcd.records("check-reported", machine)
-    etcd.records("check-no-locks", machine)
+    if not machine.is_witness:
+        etcd.records("check-no-locks", machine)
 
 
 def _last_heartbeat(etcd, machine):
@@ -56,7 +55,7 @@ def _last_heartbeat(etcd, machine):
 
 def check_is_stopped(etcd, machine):
     """Guards against a mistyped name. The safety of the disks does not depend on this check."""
-    if before := _last_heartbeat(etcd, machine):
+    if not machine.is_witness and (before := _last_heartbeat(etcd, machine)):
         time.sleep(HEARTBEAT_SECONDS)
         if _last_heartbeat(etcd, machine) != before:
             raise Error("it is sending heartbeats", f"on {machine.name}, run "

@@ -58,6 +58,14 @@ class FakeEtcd final : public replication::Etcd {
     return health;
   }
 
+  std::vector<replication::EtcdReply> probe(
+      const std::vector<replication::EtcdMember>& /*servers*/) override {
+    std::vector<replication::EtcdReply> replies;
+    replies.reserve(members_.size());
+    for (const auto& member : members_) replies.push_back({"", member.id, cluster_});
+    return replies;
+  }
+
   // Discards the history before `revision`, as etcd's automatic compaction does.
   void compact(std::int64_t revision) { compacted_ = revision; }
   // While etcd is full, it serves reads but rejects transactions.

@@ -3,9 +3,6 @@
 
 #include <gmock/gmock.h>
 
-#include "replication/etcd/departures.hh"
-#include "tests/support/temp_dir.hh"
-
 namespace vxs::replication::discovery_test {
 namespace {
 
@@ -59,71 +56,9 @@ TEST(EtcdDiscovery, TwoClustersAreRefusedUnlessOneIsInUse) {
 TEST(EtcdDiscovery, RestoredOrForcedMemberIsASecondClusterButALaggingOneIsNot) {
   const ClusterView old = view(1, {1, 2, 3});
   for (const ClusterView& other : {view(2, {2}, 8), view(2, {2}), view(2, {2, 4, 5})}) {
-    const ClusterSurvey survey = compare_clusters(std::vector{old, other, other}, old.membership);
-    EXPECT_TRUE(survey.conflict);
-    EXPECT_THAT(survey.unused_urls, ElementsAre("https://e2:2379"));
+    EXPECT_TRUE(are_separate(other.membership, old.membership));
   }
-  EXPECT_FALSE(compare_clusters(std::vector{old, view(2, {1, 2})}, old.membership).conflict);
-}
-
-// The record of departures on one host.
-class Observer {
- public:
-  void sees(const std::vector<ClusterView>& views) const {
-    EXPECT_TRUE(record_departures(path_, views, false));
-  }
-  [[nodiscard]] bool refuses(const ClusterView& in_use) const {
-    return !check_departures(path_, in_use.membership);
-  }
-
- private:
-  support::TempDir dir_;
-  std::string path_ = dir_.path() + "/state/clusters";
-};
-
-TEST(EtcdDiscovery, DepartureBlocksOnlyTheOldClusterUntilTheMemberReturns) {
-  const ClusterView old = view(1, {1, 2, 10}), after_removal = view(1, {1, 10});
-  for (const ClusterView& other : {view(2, {2}, 8), view(2, {2}), view(2, {2, 4, 5})}) {
-    const Observer at_once, in_turn;
-    at_once.sees({other, old});
-    in_turn.sees({old});
-    in_turn.sees({other});
-    for (const Observer* host : {&at_once, &in_turn}) {
-      EXPECT_FALSE(host->refuses(other));
-      host->sees({old});
-      EXPECT_TRUE(host->refuses(old));
-      host->sees({after_removal});
-      EXPECT_TRUE(host->refuses(after_removal));
-      host->sees({view(2, {1, 2, 10})});
-      EXPECT_FALSE(host->refuses(old));
-    }
-  }
-  EXPECT_FALSE(record_departures("/dev/null/clusters", std::vector{old}, false));
-}
-
-TEST(EtcdDiscovery, ChangesOfMembersAreNoDepartures) {
-  const std::vector steps{view(1, {1}), view(1, {1, 2}), view(1, {1, 2, 3}), view(1, {1, 3}),
-                          view(1, {1}), view(1, {1, 4}), view(1, {1, 4, 5}), view(4, {4, 5})};
-  // The host may be off during any of the steps.
-  for (unsigned missed = 0; missed < 1U << steps.size(); ++missed) {
-    const Observer host;
-    for (std::size_t step = 0; step < steps.size(); ++step) {
-      if ((missed >> step & 1U) != 0) continue;
-      host.sees({steps[step]});
-      EXPECT_FALSE(host.refuses(steps[step])) << missed << ' ' << step;
-    }
-  }
-}
-
-TEST(EtcdDiscovery, ReplyFromOutsideTheMembershipIsNoDeparture) {
-  const Observer host;
-  const ClusterView without = view(1, {1, 2}), with = view(1, {1, 2, 3});
-  const ClusterView outsider = view(3, {3, 4}, 8);
-  host.sees({without, outsider});
-  host.sees({with});
-  EXPECT_FALSE(host.refuses(with)) << "it has joined since";
-  host.sees({outsider, without});
-  EXPECT_FALSE(host.refuses(without)) << "it was removed first";
+  EXPECT_FALSE(are_separate(view(2, {1, 2}).membership, old.membership));
 }
 
 TEST(EtcdDiscovery, NewLearnerIsNoConflict) {

@@ -8,6 +8,7 @@
 #include <fstream>
 #include <random>
 
+#include "replication/locks/confirmation.hh"
 #include "replication/locks/release.hh"
 #include "replication/pool/members.hh"
 #include "tests/support/eventually.hh"
@@ -52,7 +53,9 @@ struct Link final : Etcd {
   }
   Result<EtcdMembership> membership() override { return etcd.membership(); }
   Result<EtcdHealth> health() override { return etcd.health(); }
-  ClusterSurvey survey(const std::vector<std::string>& /*other_urls*/) override { return clusters; }
+  std::vector<EtcdReply> probe(const std::vector<EtcdMember>& servers) override {
+    return replies.value_or(etcd.probe(servers));
+  }
 
   void lose_next_reply() {
     next_commit = [this](const Transaction& transaction) {
@@ -69,7 +72,7 @@ struct Link final : Etcd {
 
   FakeEtcd& etcd;
   bool is_cut = false;
-  ClusterSurvey clusters;
+  std::optional<std::vector<EtcdReply>> replies;  // by default, those of all members
   std::function<CommitResult(const Transaction&)> next_commit;
   Transaction delayed;
 };
@@ -109,7 +112,11 @@ struct Node {
   }
   std::string release(ReleaseRequest request) {
     request.timeout = 0ms;
-    const auto result = release_host(link, machine, request);
+    const auto result = release_hosts(link, machine, {request});
+    return result ? "" : result.error().text();
+  }
+  std::string confirm() {
+    const auto result = confirm_by_hand(link, machine);
     return result ? "" : result.error().text();
   }
   // Returns a request to release this host, during which it sends heartbeats.
@@ -171,7 +178,16 @@ class PoolLock : public testing::Test {
   }
   void restore(const FakeEtcd& source) {
     etcd.restore(source, true);
-    etcd.keys().erase(kEpochKey);
+    EXPECT_TRUE(adopt_restored_cluster(etcd, b.machine));
+    join_all();
+  }
+  void join_all() {
+    for (const Node* node : {&a, &b, &c})
+      EXPECT_TRUE(join_cluster(node->machine, etcd.membership()->cluster));
+  }
+  static void reboot_without_e3(Node& node) {
+    node.reboot();
+    node.link.replies = {{"", 1, 1}, {"", 2, 1}};
   }
   // Returns a backup from before a's lock and the latest heartbeats.
   FakeEtcd backup_and_lock() {
@@ -472,6 +488,7 @@ TEST_F(PoolLock, RebootedHostDetectsARestoreWhoseRevisionHasCaughtUp) {
 TEST_F(PoolLock, HostWithoutAnObservationDetectsANewClusterId) {
   etcd.restore(backup_and_lock(), true);
   std::filesystem::remove_all(b.machine.state_dir);
+  join_all();
   expect_recovery();
 }
 
@@ -603,6 +620,7 @@ TEST_F(PoolLock, HostThatWasDeclaredDeadReinstatesNothingAfterASecondRestore) {
   const FakeEtcd backup = backup_and_lock();
   ASSERT_TRUE(a.save());
   restore(backup);
+  ASSERT_EQ(c.sync(), "");
   ASSERT_EQ(b.release({.host = "a"}), "");
   restore(backup);
   sync_all();
@@ -621,14 +639,98 @@ TEST_F(PoolLock, BackupDoesNotBringBackAUsedImage) {
   EXPECT_THAT(a.attach(kRestore), HasSubstr("may have changed"));
 }
 
-TEST_F(PoolLock, HostThatSeesTwoClustersNeitherGrantsNorReleases) {
-  ASSERT_EQ(a.attach(web1(2, "other")), "");
-  b.link.clusters.conflict = rejected("two clusters").value();
-  EXPECT_EQ(b.attach(), "two clusters");
-  EXPECT_EQ(b.attach(kOverride), "two clusters");
-  EXPECT_EQ(b.release({.host = "a"}), "two clusters");
+TEST_F(PoolLock, PoolThatBootsWithoutAnEtcdMachineWaitsForOneCommand) {
+  ASSERT_EQ(c.attach(web1(2, "other")), "");
+  for (Node* node : {&a, &b}) reboot_without_e3(*node);
+  // Neither the earlier heartbeats nor those of a waiting host confirm.
+  for (Node* node : {&a, &b, &a}) EXPECT_THAT(node->sync(), HasSubstr("no reply from etcd on e3"));
+  EXPECT_THAT(a.attach(), HasSubstr("'vxs pool confirm'"));
+  EXPECT_THAT(a.release({.host = "c"}), HasSubstr("not confirmed"));
+  ConfirmedEtcd store(a.link, a.machine);
+  EXPECT_FALSE(store.read(members_request()));
+  EXPECT_EQ(a.attach(with(&Attachment::override_unavailable, web1(3, "urgent"))), "");
+  EXPECT_EQ(b.confirm(), "");
   EXPECT_EQ(b.sync(), "");
-  EXPECT_EQ(holders(), "a");
+  EXPECT_EQ(a.attach(), "");
+  EXPECT_TRUE(store.read(members_request()));
+}
+
+TEST_F(PoolLock, ReplyFromAnotherClusterPreventsAConfirmationByHand) {
+  // The second reply is from a member that was forced into a new cluster.
+  for (const std::uint64_t cluster : {2U, 1U}) {
+    reboot_without_e3(a);
+    a.link.replies->push_back({"", 3, cluster, true});
+    EXPECT_THAT(a.confirm(), HasSubstr("another cluster replies on e3"));
+    EXPECT_THAT(a.attach(), HasSubstr("not confirmed"));
+  }
+}
+
+TEST_F(PoolLock, EmptyListOfVotersConfirmsNothing) {
+  a.reboot();
+  etcd.members().clear();
+  EXPECT_THAT(a.attach(), HasSubstr("no voting members"));
+}
+
+TEST_F(PoolLock, HeartbeatOfThePreviousReleaseConfirmsUnlessItReportsAnError) {
+  reboot_without_e3(a);
+  for (const std::string error : {"it does not use this etcd cluster", ""}) {
+    EXPECT_THAT(a.attach(), HasSubstr("not confirmed"));
+    (void)etcd.commit({.puts = {{LockReport{"b", b.machine.boot_id}.key(),
+                                 "sequence=9 interval-ms=1 time=0 error=" + error}}});
+  }
+  EXPECT_EQ(a.attach(), "");
+}
+
+TEST_F(PoolLock, UpgradeConfirmsUnlessTheHostHasRebootedOrRecordedADeparture) {
+  for (Node* node : {&a, &b, &c}) {
+    node->link.replies.emplace();
+    ASSERT_TRUE(std::filesystem::remove(node->machine.state_dir + "/cluster"));
+    ASSERT_TRUE(std::filesystem::remove(node->machine.run_dir + "/confirmation"));
+    std::filesystem::create_directory(node->dir.path() + "/vxenstored-pool");
+    std::ofstream(node->dir.path() + "/vxenstored-pool/etcd-clusters")
+        << "cluster=1 voters=1,2,3 addresses=e3:2379 departed="
+        << (node == &c ? "e3:2379\n" : "\n");
+  }
+  b.reboot();
+  EXPECT_THAT(b.sync(), HasSubstr("not confirmed"));
+  EXPECT_THAT(c.sync(), HasSubstr("not confirmed"));
+  EXPECT_EQ(a.sync(), "");
+  EXPECT_EQ(b.sync(), "");
+  EXPECT_THAT(c.sync(), HasSubstr("not confirmed"));
+  EXPECT_EQ(c.confirm(), "");
+  EXPECT_EQ(c.sync(), "");
+}
+
+TEST_F(PoolLock, OnlyAHostThatWasRegisteredByHandAdoptsARestoredCluster) {
+  ConfirmedEtcd store(a.link, a.machine);
+  ASSERT_EQ(store.commit({.puts = {{member_key_name("c"), "etcd=no"}}}).error, "");
+  etcd.restore(FakeEtcd(etcd), true);
+  EXPECT_THAT(store.commit({}).error, HasSubstr("cluster changed"));
+  b.reboot();
+  for (Node* node : {&a, &b}) {
+    EXPECT_THAT(node->attach(), HasSubstr("has not joined"));
+    EXPECT_EQ(node->confirm(), "");
+    EXPECT_EQ(node->sync(), "");
+  }
+  EXPECT_THAT(c.confirm(), HasSubstr("'vxs pool join' here"));
+  EXPECT_THAT(b.release(c.while_alive()), HasSubstr("sending heartbeats"));
+  EXPECT_THAT(store.commit({}).error, HasSubstr("waiting for the locks of c."));
+  join_all();
+  sync_all();
+  EXPECT_EQ(store.commit({}).error, "");
+}
+
+TEST_F(PoolLock, RestoredPoolReleasesAllMissingMachinesTogetherAndWithoutAFence) {
+  (void)etcd.commit({.puts = {{PoolMachine{.name = "w", .is_witness = true}.key(), ""}}});
+  restore(FakeEtcd(etcd));
+  EXPECT_EQ(a.sync() + b.sync(), "");
+  EXPECT_THAT(a.release({.host = "c"}), HasSubstr("'vxs pool release c w --already-fenced'"));
+  const auto reset = [] { return Result<void>(); };
+  EXPECT_FALSE(release_hosts(etcd, a.machine, {{.host = "c", .fence = reset}, {.host = "w"}}));
+  EXPECT_EQ(c.sync(), "");
+  EXPECT_THAT(a.attach(), HasSubstr("waiting for the locks of w."));
+  etcd.members().push_back({4, "w"});
+  EXPECT_EQ(a.attach(), "");
 }
 
 TEST(ReleaseList, KeepsOnlyTheLatestReleases) {

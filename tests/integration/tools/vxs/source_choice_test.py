@@ -24,7 +24,8 @@ HOST_QUERIES = ["export out", "quota", "metrics", "wait /tool", "top requests", 
 HOST_CHANGES = ["import out", "stop"]
 POOL_QUERIES = ["pool", "pool status", "pool vms", "pool watch", "pool locks", "pool copies"]
 POOL_CHANGES = [f"pool {name}" for name in
-                "release transfer recover bootstrap create add join remove renew replace-ca backup restore".split()]
+                "release confirm transfer recover bootstrap "
+                "create add join remove renew replace-ca backup restore".split()]
 OTHERS = ["ingest", "web", "help", "version"]
 
 
