@@ -57,8 +57,13 @@ endforeach()
 
 # The disk locks with a hung file server, a hung daemon and a restored etcd.
 vxs_add_test(lock_faults
-  PYTHON lock_faults_test.py
+  PYTHON lock_faults_test.py LockFaults
   RUNS vxenstored vxenstored-replicate vxs)
+foreach(case old_members abandoned)
+  vxs_add_test(pool_restore_${case}
+    PYTHON lock_faults_test.py -k ${case}
+    RUNS simulated_host vxenstored-replicate)
+endforeach()
 
 # Sets the system clock of one process back. vxs_preload_library() would define syscall() too.
 add_library(clock_step SHARED clock_step.cc)

@@ -117,7 +117,7 @@ TEST(DiskLock, ServiceUpdatesTheLocksAndItsHeartbeatsPreventARelease) {
   ASSERT_TRUE(eventually([&] { return !replication::read_lock_table(*client).value().empty(); }));
   const LockHost b(etcd, "b");
   EXPECT_THAT(b.run({"pool", "release", "a", "--already-fenced"}).err,
-              HasSubstr("it is sending heartbeats"));
+              HasSubstr("a is sending heartbeats"));
   EXPECT_EQ(b.attach().exit_code, 1);
 }
 

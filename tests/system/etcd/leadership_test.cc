@@ -87,6 +87,15 @@ class Leadership : public testing::Test {
     arguments.insert(arguments.begin(), "pool");
     return run_pool(replicate_command(etcd_->addresses(), "operator", arguments));
   }
+  CompletedProcess pool_on(const std::string& host, std::vector<std::string> arguments) {
+    arguments.insert(arguments.begin(),
+                     {"--lock-dir", hosts_.at(host)->state_dir() + "/locks", "pool"});
+    return run_pool(replicate_command(etcd_->addresses(), host, arguments));
+  }
+  // Makes the hosts use the restored cluster.
+  void adopt(const std::vector<std::string>& names) {
+    for (const std::string& name : names) EXPECT_EQ(pool_on(name, {"confirm"}).err, "");
+  }
   bool logs_eventually(const std::string& host, const std::string& text) {
     return eventually([&] { return hosts_.at(host)->log().find(text) != std::string::npos; });
   }
@@ -263,6 +272,8 @@ TEST_F(Leadership, RestoreLosesNoWrite) {
   ASSERT_NO_FATAL_FAILURE(take_backup());
   ASSERT_TRUE(write("after the backup"));
   ASSERT_NO_FATAL_FAILURE(restore_backup());
+  ASSERT_TRUE(logs_eventually("a", "'vxs pool confirm'"));
+  adopt({"a", "b", "c"});
   CompletedProcess advice;
   ASSERT_TRUE(eventually([&] {
     advice = pool({"recover"});
@@ -288,6 +299,7 @@ TEST_F(Leadership, RestoreAfterRebootServesBackupOnlyIfLossIsAccepted) {
   ASSERT_TRUE(logs_eventually("b", "waiting for a report from a, c"));
   hosts_["a"]->start();
   add("c");
+  adopt({"a", "b", "c"});
   ASSERT_TRUE(logs_eventually("b", "all members have reported"));
   EXPECT_EQ(pool({"recover", "--accept-loss"}).exit_code, 2);
   EXPECT_THAT(pool({"recover", "--accept-loss", "--from", "a"}).err,
@@ -325,6 +337,10 @@ TEST_F(Leadership, AcceptedLossReachesWatchersAndTheFormerLeadersHistory) {
   ASSERT_TRUE(receives("/lost/child"));
   power_off(*hosts_["a"]);
   ASSERT_NO_FATAL_FAILURE(restore_backup());
+  adopt({"b"});
+  EXPECT_THAT(pool({"recover", "--accept-loss", "--from-etcd"}).err,
+              HasSubstr("'vxs pool release a --already-fenced'"));
+  ASSERT_EQ(pool_on("b", {"release", "a", "--already-fenced"}).exit_code, 0);
   ASSERT_TRUE(eventually([&] {
     return pool({"recover", "--accept-loss", "--from-etcd"}).exit_code == 0;
   }));
@@ -332,6 +348,7 @@ TEST_F(Leadership, AcceptedLossReachesWatchersAndTheFormerLeadersHistory) {
   // Without a jump, these would take the sequence numbers of the lost records.
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(write(std::to_string(i)));
   hosts_["a"]->start();
+  adopt({"a"});
   ASSERT_TRUE(eventually([&] { return pool({"transfer", "a"}).exit_code == 0; }));
   // An earlier write could become part of the gap commit.
   ASSERT_TRUE(history_has("gap: "));
@@ -357,6 +374,8 @@ TEST_F(Leadership, RestoreWithSameClusterIdIsDetectedAfterBackupWasServed) {
   const CompletedProcess result = pool({"recover", "--accept-loss", "--from", "a"});
   EXPECT_EQ(result.exit_code, 0) << result.err;
   EXPECT_EQ(read(), "after the backup");
+  EXPECT_TRUE(logs_eventually("b", "discarding the acknowledged writes from #"));
+  EXPECT_THAT(hosts_["a"]->log(), testing::Not(HasSubstr("with a loss")));
 }
 
 }  // namespace

@@ -2,10 +2,11 @@
 """Tests the disk locks with a hung file server, a hung Xenstore daemon and a restored etcd."""
 
 import os
+import re
 import unittest
 
 from machines import isolate
-from pool_guide_test import PoolTest, lock
+from pool_guide_test import HA_SOCKET, PoolTest, lock
 
 NAMES = "/etc/vxenstored/disks"
 # A FUSE file system whose server never replies.
@@ -70,38 +71,85 @@ class LockFaults(PoolTest):
         self.join(a, "host-b")
         a.refuses(lock(1), "in use by vm1 on host-b")
 
-    def test_old_cluster_stays_blocked_while_the_restored_one_is_silent(self):
-        a, b, c = self.a, self.boot("host-b"), self.boot("host-c")
-        for host in (b, c):
-            self.join(a, host.name)
-        c.wait_for("vxenstored-replicate lock ready; echo ready", "^ready")
-        for host in (b, c):
-            host.power_off()
-        a.check("vxs pool restore --local")
-        # Only host-c's service sees the restored cluster, and the old one has no quorum yet.
-        c.power_on()
-        a.wait_for("vxs pool status", "host-c is running")
 
-        a.check("kill -STOP $(</run/vxenstored-etcd.pid)")
-        b.power_on()
-        self.expect_blocked(c)
-        a.power_off()
-        c.power_off()
-        c.power_on()
-        self.expect_blocked(c)
-        c.wait_for("vxs pool status", r"was\s+last\s+seen")
-        self.assertIn("without a lock", c.check(f"{lock(2)} --timeout 1s --override"))
+class Restores(PoolTest):
+    """The rule of docs/explanation/pool-restore.md, on two hosts and a witness."""
 
-        # The advice for a restored cluster that can never return.
-        b.power_off()
-        c.check("vxs pool restore --local")
+    def setUp(self):
+        super().setUp()
+        self.a, self.b, self.witness = map(self.boot, ["host-a", "host-b", "witness"])
+        self.follow("Create the pool")
+        self.join(self.a, "host-b")
+        self.follow("Add a witness to two hosts")
+
+    def expect_blocked(self, host, reason):
+        result = host.wait_for(f"{lock(1)} --timeout 1s", f"^disk=|{reason}")
+        self.assertNotEqual(result.returncode, 0, "a lock was granted")
+
+    def test_old_members_neither_lock_nor_serve(self):
+        a, b, witness = self.a, self.b, self.witness
         for host in (a, b):
-            c.check(f"vxs pool release {host.name} --already-fenced")
-        c.check(lock(1))
+            host.check("systemctl enable --now vxenstored-ha")
+        a.wait_for(f"{HA_SOCKET} xenstore-write /value old; echo done", "^done")
+        a.check("vxs pool backup pool.backup; systemctl stop vxenstored-ha; rm -r /run/vxenstored-ha/*")
+        b.wait_for(f"{HA_SOCKET} xenstore-write /value lost; echo done", "^done")
+        b.check("systemctl stop vxenstored-ha")
+        for machine in (b, witness):
+            machine.power_off()
+        a.check("vxs pool restore pool.backup; systemctl start vxenstored-ha")
+        release = "vxs pool release host-b witness --already-fenced"
+        recover = "vxs pool recover --accept-loss --from-etcd"
+        advice = re.search("'(vxs pool recover.*?)'", a.run("vxs pool status").stdout)[1]
+        for command in (advice, recover, "vxs pool release host-b --already-fenced", "vxs pool remove witness",
+                        "vxs pool release host-b witness --fence true"):
+            a.refuses(command, release)
+        a.check(f"{release}; {lock(1)}")
+        a.wait_for(recover, "^recovered")
+        a.wait_for(f"{HA_SOCKET} xenstore-write /value new; echo done", "^done")
 
-    def expect_blocked(self, host):
-        result = host.wait_for(f"{lock(1)} --timeout 1s", "^disk=|10.0.0.1:2379 was last seen in another cluster")
-        self.assertNotEqual(result.returncode, 0, "the old cluster has granted a lock")
+        a.check("ip link set eth0 down")
+        for machine in (b, witness):
+            machine.power_on()
+        self.expect_blocked(b, "no reply from etcd on host-a")
+        self.assertIn("without a lock", b.check(f"{lock(2)} --timeout 1s --override"))
+        a.check("ip link set eth0 up")
+        self.expect_blocked(b, "another cluster replies on host-a")
+        for command in ("confirm", "remove host-a", "add host-c 10.0.0.3"):
+            b.refuses(f"vxs pool {command}", "another cluster replies on host-a")
+        b.refuses(f"{HA_SOCKET} timeout 3 xenstore-read /value", "")
+        self.assertNotIn("as leader", b.check("cat /run/vxenstored-ha.log"))
+
+        self.join(a, "host-b")
+        b.refuses(lock(1), "in use by vm1 on host-a")
+        b.wait_for(f"{HA_SOCKET} xenstore-read /value", "^new$")
+        b.wait_for("cat /run/vxenstored-ha.log", "discarding the acknowledged writes")
+
+    def test_pool_continues_after_an_abandoned_restore(self):
+        a, b, witness = self.a, self.b, self.witness
+        b.check("ip link set eth0 down; vxs pool restore --local; ip link set eth0 up")
+        a.wait_for("vxs pool status", "not one cluster")
+        self.expect_blocked(b, "waiting for the locks of host-a, witness")
+        b.refuses("vxs pool release host-a witness --already-fenced", "sending heartbeats|is running")
+        b.power_off()
+        a.check(lock(2))
+
+        # The witness confirms a host that reboots.
+        a.power_off()
+        a.power_on()
+        a.wait_for(lock(3), "^disk=")
+
+        def cut_power():
+            for machine in (a, witness):
+                machine.power_off()
+            for machine in (a, witness):
+                machine.power_on()
+        cut_power()
+        self.expect_blocked(a, "no reply from etcd on host-b")
+        a.wait_for("vxs pool status", "not restored there and then run 'vxs pool confirm'")
+        witness.check("vxs pool confirm")
+        a.check(f"{lock(4)}; vxs pool remove host-b")
+        cut_power()
+        a.wait_for(lock(1), "^disk=")
 
 
 if __name__ == "__main__":

@@ -18,19 +18,20 @@ REGRESSIONS = {
     "rejoin": "start! web1 host-a; save web1; kill host-a; release! host-a; remove! host-a; "
               "start! web1 host-b; stop web1; rejoin! host-a; resume! web1 host-a",
     "old-cluster": "start! web1 host-c; kill host-b host-c; restore host-a local; release! host-b; "
-                   "release! host-c; start! web1 host-a; boot host-b host-c; start! web2 host-c",
+                   "release! host-c; start! web1 host-a; write! host-a; boot host-b host-c; start! web2 host-c",
+    "unseen-restore": "start! web1 host-c; save web1; kill host-b host-c; restore host-a local; release! host-b; "
+                      "release! host-c; start! web1 host-a; kill host-a; boot host-b host-c",
     "used-image": "start! web1 host-a; save web1; back_up!; resume! web1 host-a; stop web1; kill host-a; "
                   "boot host-a; restore host-a backup; rejoin! host-b; rejoin! host-c",
 }
-REFUSABLE = {"start", "resume", "migrate", "release", "remove", "rejoin", "back_up"}
+REFUSABLE = {"start", "resume", "migrate", "release", "remove", "rejoin", "back_up", "write"}
 
 
 def possible_steps(admin):
     """Returns the weight and the possible arguments of each procedure."""
     model, hosts = admin.model, sorted(admin.hosts)
     on, off = [host for host in hosts if host in model.on], [host for host in hosts if host not in model.on]
-    places = [(vm, host) for vm in VMS for host in on
-              if model.running.get(vm) != host and not model.sees_only_obsolete_cluster(host)]
+    places = [(vm, host) for vm in VMS for host in on if model.running.get(vm) != host]
     others = [host for host in hosts if model.serving() - {host}]
     members = [host for host in others if host in model.cluster.members]
     dead = [host for host in members if host in off]
@@ -52,6 +53,7 @@ def possible_steps(admin):
         "rejoin": (0.5 + 3 * len(outside), zip(others + 5 * outside)),
         "back_up": (1 if admin.backup else 3, [()] * len(model.serving())),
         "restore": (1 if model.has_quorum() else 20, sources),
+        "write": (2, zip(sorted(model.on & model.cluster.joined))),
         "status": (1, zip(sorted(model.on & model.cluster.joined)))}
 
 
@@ -60,7 +62,7 @@ def start_all(admin, rng):
 
 
 def random_schedule(admin, rng, count):
-    """Yields each step once the previous one has run. In the end, every VM must be able to start."""
+    """Yields each step once the previous one has run. In the end, every VM and the HA store must work."""
     yield from start_all(admin, rng)
     for _ in range(count):
         steps = {name: (weight, choices) for name, (weight, arguments) in possible_steps(admin).items()
@@ -70,6 +72,7 @@ def random_schedule(admin, rng, count):
     yield "repair"
     yield from [f"stop {vm}" for vm in admin.model.running]
     yield from start_all(admin, rng)
+    yield f"write! {min(admin.model.serving())}"
 
 
 def perform(admin, step):

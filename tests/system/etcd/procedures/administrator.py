@@ -1,5 +1,6 @@
 """Carries out procedures on simulated hosts, and follows the product's advice when one is refused."""
 
+import itertools
 import re
 import time
 import uuid
@@ -10,7 +11,7 @@ from .model import ETCD_HOSTS, Model
 
 QUOTED_COMMAND = r"(?<=')(?:vxs|xl|systemctl|journalctl|etcdctl|vxenstored-replicate) [^']*(?=')"
 ADVICE = re.compile(QUOTED_COMMAND + r"|VXS_\w+=1|--already-fenced|power the host off"
-                    r"|start vxenstored-replicate\.service")
+                    r"|start etcd there|start vxenstored-replicate\.service")
 MAX_REMEDIES = 25  # for one step of a schedule
 
 
@@ -90,7 +91,8 @@ class Administrator:
         return succeeded
 
     def probe(self):
-        """On every host, tries to restore each stale image, and to start a VM for a second time."""
+        """On every host, tries to restore each stale image, and to start a VM for a second time. Also
+        reads and writes the HA store."""
         model = self.model
 
         running = self._rng.sample(sorted(model.running.items()), len(model.running))
@@ -107,9 +109,41 @@ class Administrator:
             for vm, verb, vm_uuid in attempts:
                 if model.running.get(vm) != name and host.attach(vm, verb, vm_uuid).returncode == 0:
                     model.attached(vm, name, verb == "restore")
+            # An obsolete cluster needs time to elect a leader.
+            listing = host.use_ha_store("xenstore-list /", 8 if model.has_obsolete_quorum() else 2)
+            if listing.returncode == 0:
+                model.listed(name, listing.stdout.split())
+            return listing.returncode == 0
 
+        names = sorted(model.on)
         with ThreadPoolExecutor() as executor:
-            list(executor.map(probe_host, [name for name in model.on if not model.sees_only_obsolete_cluster(name)]))
+            is_served = list(executor.map(probe_host, names))
+        for name in itertools.compress(names, is_served):
+            self.write(name)
+
+    # The HA store
+
+    def write(self, host, insist=False):
+        node = uuid.uuid4().hex[:8]
+
+        def write():
+            result = self.hosts[host].use_ha_store(f"xenstore-write /{node} ''")
+            if result.returncode == 0:
+                self.model.acknowledged.add(node)
+            elif insist:
+                result.stdout += self.hosts[host].run("vxs pool recover").stdout
+            return result
+
+        if insist:
+            self._regain_quorum()
+            self._pursue(host, write, insist)
+        else:
+            write()
+
+    def _accept_loss(self, command, host):
+        if (result := self.hosts[host].run(command)).returncode == 2:
+            raise BadAdvice(f"'{command}' is invalid: {result.stdout}")
+        self.model.acknowledged.clear()
 
     # Hosts
 
@@ -136,23 +170,26 @@ class Administrator:
         self._release(f"vxs pool release {host}{options}", insist, is_advised=False)
 
     def _release(self, command, insist=True, is_advised=True):
-        host, disk = command.split()[3], re.search(r"--disk name-(\w+)", command)
-        admin, words = self._admin(but=host), [command]
-        is_off = host not in self.model.on
-        is_needless = False
+        hosts, disk = set(command.split()) & self.hosts.keys(), re.search(r"--disk name-(\w+)", command)
+        admin, words = self._admin(but=min(hosts)), [command]
+        is_off = not hosts & self.model.on
+        is_needless, must_find_locks = False, is_advised
 
         def release():
-            nonlocal is_needless
+            nonlocal is_needless, must_find_locks
             assert "--already-fenced" not in " ".join(words) or is_off
-            if is_needless := is_off and host in self.model.on:  # it was needed for the quorum
+            if is_needless := is_off and hosts & self.model.on:  # it was needed for the quorum
                 return None
             result = self.hosts[admin].run(" ".join(words))
-            is_needless = not is_advised and f"{host} holds no lock" in result.stdout
+            is_needless = not must_find_locks and "holds no lock" in result.stdout
+            if "all missing machines" in result.stdout:  # that advice replaces this command
+                must_find_locks = False
             return None if is_needless else result
 
         fenced = {"--already-fenced": [partial(words.append, "--already-fenced")] * is_off}
         if self._pursue(admin, release, insist and is_off or is_advised, lambda: fenced) and not is_needless:
-            self.model.released(admin, host, disk and disk[1])
+            for host in hosts:
+                self.model.released(admin, host, disk and disk[1])
 
     def remove(self, host, insist=False):
         def evacuate():
@@ -175,6 +212,7 @@ class Administrator:
         # The model cannot tell which steps a failed join has completed.
         self._set_up(host, f"join {host}.join", insist=True, adds_voter=host in ETCD_HOSTS - model.cluster.joined)
         model.joined(host)
+        self.hosts[host].enable_ha_store()
 
     # The pool
 
@@ -280,6 +318,17 @@ class Administrator:
         match advice.split():
             case ["vxs", "pool", "release", _, "--disk", _]:
                 return [partial(self._release, advice)] if "saved" in message or dead else []
+            case ["vxs", "pool", "release", *_, "--already-fenced"]:
+                return [partial(self._release, advice)] if dead == named else []
+            case ["vxs", "pool", "confirm"]:
+                confirm = partial(self._pursue, here, partial(self.hosts[here].run, advice), True)
+                return [confirm] if model.cluster_of[here] is model.cluster and here in model.cluster.members else []
+            case ["vxs", "pool", "add" | "join", *_] if "not confirmed" in message and here in model.cluster.joined:
+                return []  # The pool was not restored elsewhere.
+            case ["vxs", "pool", "recover", *options] if "--accept-loss" in options:
+                awaited = named_in("".join(re.findall("waiting for a report from (.*?), which", message)))
+                is_early = awaited & model.on & model.cluster.joined or "every member" in message
+                return [] if is_early else [partial(self._accept_loss, advice, here)]
             case ["vxs", "pool", "release", *_]:
                 return [partial(self._release, advice.replace("HOST", name)) for name in sorted(dead)]
             case ["vxs", "pool", "remove", *_]:
@@ -291,14 +340,14 @@ class Administrator:
                 return [partial(self.rejoin, name, True) for name in sorted(outside) if model.serving()]
             case ["vxs", "pool", "status"]:
                 return [partial(self.status, here)]
-            case ["vxs", "status"] | ["vxs", "pool", "locks" | "vms" | "copies"]:
+            case ["vxs", "status"] | ["vxs", "pool", "locks" | "vms" | "copies"] | ["vxs", "pool", "recover", *_]:
                 return [partial(self._inspect, advice, here)]
             case ["systemctl", "disable", "--now", "vxenstored-etcd"]:
                 hosts = model.on & model.etcd_enabled - (set() if "every machine" in message else model.serving())
                 return [partial(self._systemctl, advice, sorted(hosts))] if hosts else []
             case ["systemctl", *_]:
                 return [partial(self._systemctl, advice, [name]) for name in sorted(named & model.on)]
-            case ["journalctl", "-u", "vxenstored-etcd"] | ["vxs", "pool", "restore", *_]:
+            case ["journalctl", "-u", "vxenstored-etcd"] | ["vxs", "pool", "restore", *_] | ["start", "etcd", _]:
                 return [partial(self.boot, name) for name in sorted(model.missing_voters() - model.on)]
             case ["start", "vxenstored-replicate.service"]:
                 return [partial(self.boot, name) for name in sorted(dead)]
@@ -307,7 +356,7 @@ class Administrator:
                         for vm, image in model.images_on(name).items() if vm in message and not image.is_stale]
             case ["vxs", "pool", "copies", "--holders", *_]:
                 return []  # This pool keeps its default holders. pool_copies_test.py changes them.
-            case ["journalctl" | "power" | "--already-fenced", *_] | ["xl", "list"] | ["etcdctl", "put", *_]:
+            case ["journalctl" | "power" | "--already-fenced", *_] | ["xl", "list"] | ["etcdctl", "put" | "del", *_]:
                 return []  # These only inspect, accompany other advice, or apply to an external etcd.
         raise BadAdvice(f"the test cannot interpret '{advice}' in: {message}")
 

@@ -53,6 +53,7 @@ class Model:
         self.releases = set()  # those that the current cluster contains
         self.seen = {host: set() for host in hosts}  # the releases that each host has seen
         self.data = {}  # a Snapshot, by host
+        self.acknowledged = set()  # the nodes in the HA store, since the last accepted loss
         self._numbers = itertools.count()
         self.replicate()
 
@@ -136,10 +137,12 @@ class Model:
         for (other, _), image in self.images.items():
             image.disk_changed |= other == vm
 
-    # The cases that no host can detect. README.md lists them.
+    def listed(self, host, nodes):
+        """The HA store has replied to a client on the host."""
+        if missing := self.acknowledged - set(nodes):
+            raise SafetyViolation(f"the HA store on {host} lacks acknowledged writes: {sorted(missing)}")
 
-    def sees_only_obsolete_cluster(self, host):
-        return host not in self.cluster.joined and not self.serving() and self.has_obsolete_quorum()
+    # The cases that no host can detect. README.md lists them.
 
     def has_lost_release(self, vm, host):
         image = self.images[vm, host]

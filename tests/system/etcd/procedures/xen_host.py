@@ -7,7 +7,7 @@ import textwrap
 import time
 
 from machines import Machine, create_network
-from programs import BUILD, SOURCE
+from programs import BUILD, SOURCE, wait_until
 from simulated_host import STORE_GFN, Guest
 from wire_client import Type, WireClient
 
@@ -16,7 +16,7 @@ START = time.monotonic()
 # The output of `xl list` while a command removes the disk. Other commands leave the domain paused.
 DOMAIN_STATES = {"save": "---ss-", "migrate": "---ss-", "shutdown": "---s--"}
 INSTALL = rf"""
-    printf '[replication]\ninterval = "500ms"\n' >/etc/vxenstored/vxenstored.toml
+    printf '[replication]\ninterval = "500ms"\n[ha-store]\nttl = "3s"\n' >/etc/vxenstored/vxenstored.toml
     cd /etc/xen/scripts
     cp {SOURCE}/replication/locks/block-pool .
     ln -sf /bin/true block
@@ -73,6 +73,12 @@ class XenHost:
     def wait_for_etcd(self):
         self._machine.wait_for("(. /etc/vxenstored/pool/admin/etcdctl.sh; etcdctl --command-timeout 2s get x); echo up",
                                "^up")
+
+    def enable_ha_store(self):
+        self.check("systemctl enable --now vxenstored-ha")
+
+    def use_ha_store(self, command, seconds=2):
+        return self.run(f"XENSTORED_PATH=/run/vxenstored-ha/socket timeout {seconds} {command}")
 
     def is_ready(self):
         """Does what the boot does before xendomains starts."""
@@ -133,4 +139,8 @@ def create_pool(names, build):
             else:
                 hosts[names[0]].check(f"vxs pool add {name} {host.address}; scp {name}.join {name}:")
                 host.check(f"vxs pool join {name}.join")
+        for host in hosts.values():
+            host.enable_ha_store()
+        wait_until(lambda: all(host.use_ha_store("xenstore-write /written ''").returncode == 0
+                               for host in hosts.values()), "the HA store is served")
         yield hosts
