@@ -53,7 +53,7 @@ def _check_others_are_stopped(machine, addresses):
             continue
         except OSError:
             print(f"warning: cannot check that etcd is stopped on {address}, which is unreachable. "
-                  "Keep that machine off the network until you have disabled vxenstored-etcd on it",
+                  "Add and join that machine again, or power it off before you release it",
                   file=sys.stderr)
             continue
         raise Error(f"etcd is still running on {address}",

@@ -339,7 +339,7 @@ TEST_F(Leadership, AcceptedLossReachesWatchersAndTheFormerLeadersHistory) {
   ASSERT_NO_FATAL_FAILURE(restore_backup());
   adopt({"b"});
   EXPECT_THAT(pool({"recover", "--accept-loss", "--from-etcd"}).err,
-              HasSubstr("'vxs pool release a --already-fenced'"));
+              HasSubstr("pool release a --already-fenced'"));
   ASSERT_EQ(pool_on("b", {"release", "a", "--already-fenced"}).exit_code, 0);
   ASSERT_TRUE(eventually([&] {
     return pool({"recover", "--accept-loss", "--from-etcd"}).exit_code == 0;

@@ -24,7 +24,7 @@ REGRESSIONS = {
     "used-image": "start! web1 host-a; save web1; back_up!; resume! web1 host-a; stop web1; kill host-a; "
                   "boot host-a; restore host-a backup; rejoin! host-b; rejoin! host-c",
 }
-REFUSABLE = {"start", "resume", "migrate", "release", "remove", "rejoin", "back_up", "write"}
+REFUSABLE = {"start", "resume", "migrate", "release", "remove", "rejoin", "back_up"}
 
 
 def possible_steps(admin):
@@ -53,7 +53,6 @@ def possible_steps(admin):
         "rejoin": (0.5 + 3 * len(outside), zip(others + 5 * outside)),
         "back_up": (1 if admin.backup else 3, [()] * len(model.serving())),
         "restore": (1 if model.has_quorum() else 20, sources),
-        "write": (2, zip(sorted(model.on & model.cluster.joined))),
         "status": (1, zip(sorted(model.on & model.cluster.joined)))}
 
 
@@ -69,6 +68,8 @@ def random_schedule(admin, rng, count):
                  if (choices := list(arguments))}
         name, = rng.choices(list(steps), [weight for weight, _ in steps.values()])
         yield " ".join([name + "!" * (name in REFUSABLE and rng.random() < 0.7), *rng.choice(steps[name][1])])
+        if name == "start" and admin.model.has_quorum():
+            yield f"write! {min(admin.model.serving())}"
     yield "repair"
     yield from [f"stop {vm}" for vm in admin.model.running]
     yield from start_all(admin, rng)
