@@ -83,6 +83,10 @@ class RetryingClient final : public replication::Etcd {
   }
 
   Result<replication::EtcdMembership> membership() override { return client_->membership(); }
+  std::vector<replication::EtcdReply> probe(
+      const std::vector<replication::EtcdMember>& servers) override {
+    return client_->probe(servers);
+  }
   Result<replication::EtcdHealth> health() override { return client_->health(); }
 
  private:
