@@ -30,7 +30,7 @@ class Restore(unittest.TestCase):
         self.expect("assertion violated", ["GOAL=joined==me", "HA OWN_ETCD GOAL=MINE", "GOAL=old_voters!=ETCD"], [])
 
     def test_weakened_rules_fail(self):
-        flaws = ["SILENCE", "OLD_HEARTBEAT HA", "ONE_BY_ONE", "NO_WITNESS", "BLIND_CONFIRM", "BLIND_REMOVE",
+        flaws = ["SILENCE", "OLD_HEARTBEAT HA", "ONE_BY_ONE HA", "NO_WITNESS", "BLIND_CONFIRM HA", "BLIND_REMOVE HA",
                  "EMPTY_LIST OWN_ETCD", "NO_RECHECK", "EARLY_RECOVERY HA", "KEEPS_IMAGE"]
         self.expect("assertion violated", [f"FLAW={flaw}" for flaw in flaws], [])
 
