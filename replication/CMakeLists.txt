@@ -1,52 +1,55 @@
 vxs_library(vxs_replication
   SOURCES
-    copies/copies.cc
     etcd/discovery.cc
+    pool/agent.cc
+    pool/key_poller.cc
+    pool/leader_key.cc
+    pool/lineage.cc
     pool/members.cc
-    journal/journal_chunks.cc
-    journal/upload_planner.cc
-    journal/journal_restorer.cc
-    leader/bootstrap.cc
-    leader/ha_keys.cc
-    leader/history_reports.cc
-    leader/history_sharer.cc
-    leader/journal_upload.cc
-    leader/key_poller.cc
-    leader/leader.cc
-    leader/leader_key.cc
-    leader/leader_standby.cc
-    leader/lineage.cc
-    leader/mirror.cc
-    leader/reachability.cc
-    leader/recovery.cc
-    leader/replicator.cc
+    pool/os.cc
+    pool/replicator.cc
+    pool/store_state.cc
+    copies/allowance.cc
+    copies/copies.cc
+    copies/copy_files.cc
+    copies/copy_set.cc
+    copies/host_follower.cc
+    copies/inventory.cc
+    copies/own_history.cc
+    copies/policy.cc
+    copies/requests.cc
     locks/confirmation.cc
     locks/disk_identity.cc
     locks/disk_lock.cc
-    locks/epoch.cc
+    locks/generation.cc
     locks/heartbeat.cc
     locks/host_locks.cc
     locks/local_locks.cc
     locks/lock_store.cc
+    locks/lock_sync.cc
     locks/mount_table.cc
     locks/release.cc
     locks/release_list.cc
-    proxy/proxy.cc
-    proxy/proxy_session.cc
     vms/domain_monitor.cc
     vms/pool_reader.cc
     vms/pool_vms.cc
     vms/vm_entry.cc
     vms/vm_list.cc
-    holder/allowance.cc
-    holder/copy_files.cc
-    holder/copy_set.cc
-    holder/host_follower.cc
-    holder/inventory.cc
-    holder/own_history.cc
-    holder/policy.cc
-    holder/query_socket.cc
-    holder/requests.cc
+    vms/vm_publisher.cc
+    ha/journal/journal_chunks.cc
+    ha/journal/journal_restorer.cc
+    ha/journal/upload_planner.cc
+    ha/proxy/proxy.cc
+    ha/proxy/proxy_session.cc
+    ha/bootstrap.cc
+    ha/ha_keys.cc
+    ha/history_reports.cc
+    ha/history_sharer.cc
+    ha/journal_upload.cc
+    ha/leader.cc
+    ha/leader_standby.cc
+    ha/reachability.cc
+    ha/recovery.cc
     health/change_tracker.cc
     health/copy_checks.cc
     health/etcd_checks.cc
@@ -97,37 +100,35 @@ vxs_protobuf_sources(vxs_replication_grpc GRPC grpc/etcd.proto grpc/tunnel.proto
 
 vxs_executable(vxenstored-replicate
   SOURCES
-    app/copy_service.cc
-    app/daemon_watchdog.cc
+    copies/service/copy_service.cc
+    copies/service/query_socket.cc
+    ha/service/daemon_watchdog.cc
+    ha/service/forwarder.cc
+    ha/service/ha_copy.cc
+    ha/service/ha_directories.cc
+    ha/service/ha_history.cc
+    ha/service/leader_marker.cc
+    ha/service/lease_socket.cc
+    ha/service/lineage_file.cc
+    app/agent_command.cc
     app/driver.cc
     app/exit_status.cc
     app/fence_command.cc
+    app/lock_command.cc
+    app/main.cc
+    app/options.cc
     app/pool_bootstrap.cc
     app/pool_copies.cc
     app/pool_leadership.cc
-    app/pool_status.cc
     app/pool_locks.cc
     app/pool_monitor.cc
+    app/pool_status.cc
     app/pool_vms.cc
-    app/forwarder.cc
-    app/ha_copy.cc
-    app/ha_directories.cc
-    app/ha_history.cc
-    app/leader_marker.cc
-    app/lease_socket.cc
-    app/lineage_file.cc
-    app/lock_command.cc
-    app/lock_sync.cc
-    app/main.cc
-    app/mirror_command.cc
-    app/options.cc
-    app/os.cc
     app/records_command.cc
     app/serve_command.cc
     app/status_file.cc
     app/stores.cc
     app/usage.cc
-    app/vm_publisher.cc
   LINK vxs_replication_grpc)
 add_dependencies(vxenstored-replicate vxenstored-copy)
 set_target_properties(vxenstored-replicate PROPERTIES VXS_USES_GRPC ON)

@@ -4,8 +4,8 @@
 
 #include "replication/app/exit_status.hh"
 #include "replication/app/options.hh"
-#include "replication/app/os.hh"
 #include "replication/etcd/etcd.hh"
+#include "replication/pool/os.hh"
 
 namespace vxs::replication {
 

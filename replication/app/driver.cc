@@ -8,8 +8,8 @@
 #include <variant>
 
 #include "daemon/logging/spdlog.hh"
-#include "replication/app/os.hh"
 #include "replication/app/status_file.hh"
+#include "replication/pool/os.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
 
@@ -87,8 +87,8 @@ class Loop {
     host_.process_events(sent_at);
   }
   void execute(const Install& install) {
-    spdlog::info("restored the journal from etcd up to #{} ({}, {})", install.restored.seq,
-                 plural(install.restored.files, "file"), format_size(install.restored.bytes));
+    spdlog::info("restored the journal from etcd up to #{} ({}, {})", install.seq,
+                 plural(install.files, "file"), format_size(install.bytes));
     if (host_.install()) status_.record_failover();
   }
   void execute(const StepDown& step_down) {

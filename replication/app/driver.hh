@@ -5,7 +5,7 @@
 #include <string>
 
 #include "replication/etcd/etcd.hh"
-#include "replication/leader/replicator.hh"
+#include "replication/pool/replicator.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {

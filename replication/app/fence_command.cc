@@ -5,7 +5,7 @@
 #include <csignal>
 #include <string_view>
 
-#include "replication/app/os.hh"
+#include "replication/pool/os.hh"
 #include "store/base/subprocess.hh"
 
 namespace vxs::replication {

@@ -11,6 +11,7 @@
 #include "daemon/config/config.hh"
 #include "replication/app/usage.hh"
 #include "replication/grpc/client.hh"
+#include "replication/ha/service/serve_options.hh"
 #include "replication/locks/host_locks.hh"
 #include "store/base/result.hh"
 
@@ -22,16 +23,6 @@ struct MirrorOptions {
   std::chrono::milliseconds interval{1000};
   /// Globs for the names of VMs that may share a name or a writable disk with a VM on another host.
   std::vector<std::string> allow_duplicates;
-};
-/// `serve`: serves an HA store as its leader, or stands by.
-struct ServeOptions {
-  std::string store = "ha";
-  std::string run_dir = "/run/vxenstored-ha";
-  std::string state_dir = "/var/lib/vxenstored-ha";
-  /// "HOST:PORT" on which to accept other members. Empty to follow this host's member key.
-  std::string listen;
-  std::chrono::milliseconds ttl{1500};
-  std::chrono::milliseconds request_timeout{};  ///< see ProxySession
 };
 /// `pool status`: prints the hosts, the HA store and the problems.
 struct StatusOptions {

@@ -3,8 +3,8 @@
 
 #include "replication/app/commands.hh"
 #include "replication/app/driver.hh"
-#include "replication/app/leader_marker.hh"
-#include "replication/leader/bootstrap.hh"
+#include "replication/ha/bootstrap.hh"
+#include "replication/ha/service/leader_marker.hh"
 
 namespace vxs::replication {
 namespace {

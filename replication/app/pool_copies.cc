@@ -9,8 +9,8 @@
 #include <filesystem>
 
 #include "replication/app/commands.hh"
-#include "replication/app/copy_service.hh"
-#include "replication/holder/copy_files.hh"
+#include "replication/copies/copy_files.hh"
+#include "replication/copies/service/copy_service.hh"
 #include "replication/locks/lock_store.hh"
 #include "replication/vms/pool_vms.hh"
 #include "store/base/byte_size.hh"
@@ -58,7 +58,8 @@ Result<void> change_holders(Context& context, const std::vector<std::string>& na
 }
 
 Result<void> delete_copies(Context& context, const std::string& host) {
-  CopySurvey survey = VXS_TRY(survey_copies(context.etcd, context.options));
+  CopySurvey survey =
+      VXS_TRY(survey_copies(context.etcd, context.options.name, context.options.etcd));
   const bool is_member = survey.policy.members.contains(host);
   bool may_exist = is_member || survey.inventories.empty();
   // The time exceeds any generation that a restore of etcd has lost, or that an absent holder has.
@@ -125,7 +126,7 @@ void list_local_copies(const Options& options, bool json) {
 }
 
 int list_copies(Context& context, bool json) {
-  const auto survey = survey_copies(context.etcd, context.options);
+  const auto survey = survey_copies(context.etcd, context.options.name, context.options.etcd);
   if (!survey) {
     list_local_copies(context.options, json);
     return context.report_failure("cannot list the copies on other machines: ", survey.error());

@@ -9,9 +9,9 @@
 
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
-#include "replication/leader/ha_keys.hh"
-#include "replication/leader/history_reports.hh"
-#include "replication/leader/recovery.hh"
+#include "replication/ha/ha_keys.hh"
+#include "replication/ha/history_reports.hh"
+#include "replication/ha/recovery.hh"
 #include "replication/locks/confirmation.hh"
 #include "store/base/table.hh"
 

@@ -13,7 +13,7 @@
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/fence_command.hh"
-#include "replication/leader/ha_keys.hh"
+#include "replication/ha/ha_keys.hh"
 #include "replication/locks/confirmation.hh"
 #include "replication/locks/release.hh"
 #include "replication/pool/members.hh"

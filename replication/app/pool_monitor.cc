@@ -13,10 +13,10 @@
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/directories.hh"
 #include "protocol/escape.hh"
-#include "replication/app/os.hh"
 #include "replication/grpc/certificate.hh"
 #include "replication/health/pool_checks.hh"
 #include "replication/locks/confirmation.hh"
+#include "replication/pool/os.hh"
 #include "store/base/replace_file.hh"
 
 namespace vxs::replication {

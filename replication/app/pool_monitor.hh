@@ -4,8 +4,8 @@
 #include <string>
 #include <thread>
 
-#include "replication/app/copy_service.hh"
 #include "replication/app/options.hh"
+#include "replication/copies/service/copy_service.hh"
 #include "replication/health/pool_snapshot.hh"
 
 namespace vxs::replication {

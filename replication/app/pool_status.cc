@@ -25,7 +25,7 @@ void refresh_copies(Context& context, PoolSnapshot& snapshot) {
   for (const PoolStore& store : snapshot.contents->stores) {
     if (store.is_reachable()) silent.erase(store.name);
   }
-  snapshot.copies = survey_copies(context.etcd, context.options, silent);
+  snapshot.copies = survey_copies(context.etcd, context.options.name, context.options.etcd, silent);
 }
 
 /// Repeats the checks until they have enough evidence, which normally takes at most a few seconds.

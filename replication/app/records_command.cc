@@ -9,7 +9,7 @@
 
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
-#include "replication/leader/ha_keys.hh"
+#include "replication/ha/ha_keys.hh"
 #include "replication/locks/confirmation.hh"
 #include "replication/pool/members.hh"
 #include "replication/vms/vm_entry.hh"

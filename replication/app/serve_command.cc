@@ -14,16 +14,16 @@
 #include "daemon/process/directories.hh"
 #include "daemon/process/journal_directory.hh"
 #include "replication/app/commands.hh"
-#include "replication/app/daemon_watchdog.hh"
 #include "replication/app/driver.hh"
-#include "replication/app/forwarder.hh"
-#include "replication/app/ha_directories.hh"
-#include "replication/app/ha_history.hh"
-#include "replication/app/leader_marker.hh"
-#include "replication/app/lease_socket.hh"
-#include "replication/app/lineage_file.hh"
-#include "replication/leader/leader.hh"
-#include "replication/leader/recovery.hh"
+#include "replication/ha/leader.hh"
+#include "replication/ha/recovery.hh"
+#include "replication/ha/service/daemon_watchdog.hh"
+#include "replication/ha/service/forwarder.hh"
+#include "replication/ha/service/ha_directories.hh"
+#include "replication/ha/service/ha_history.hh"
+#include "replication/ha/service/leader_marker.hh"
+#include "replication/ha/service/lease_socket.hh"
+#include "replication/ha/service/lineage_file.hh"
 #include "replication/locks/confirmation.hh"
 #include "store/base/result.hh"
 #include "store/base/subprocess.hh"
@@ -306,17 +306,17 @@ int run(Context& context, const ServeOptions& options) {
                 *witnessed, *seq);
   logging::start(logging::Target::kStandardError);
   HaCopy copy(ha_daemon_config(context.options, options));
-  const auto result =
-      Forwarder::start(context.options, options, copy)
-          .and_then([&](Forwarder forwarder) -> Result<void> {
-            const auto history =
-                VXS_TRY(start_ha_history(context.options, options, copy, forwarder.tunnels()));
-            ServingHost host(context, options, *std::move(marker), lineage_file, leader, forwarder,
-                             *history);
-            const auto finished = run(leader, etcd, host, options.run_dir);
-            host.stop();
-            return finished ? host.result() : finished;
-          });
+  const auto result = Forwarder::start(context.options.name, context.options.etcd, options, copy)
+                          .and_then([&](Forwarder forwarder) -> Result<void> {
+                            const auto history =
+                                VXS_TRY(start_ha_history(context.options.name, context.options.etcd,
+                                                         options, copy, forwarder.tunnels()));
+                            ServingHost host(context, options, *std::move(marker), lineage_file,
+                                             leader, forwarder, *history);
+                            const auto finished = run(leader, etcd, host, options.run_dir);
+                            host.stop();
+                            return finished ? host.result() : finished;
+                          });
   lineage_file.flush(leader.witnessed());
   logging::stop();
   if (result) return kExitOk;

@@ -8,7 +8,7 @@
 #include <filesystem>
 
 #include "daemon/process/directories.hh"
-#include "replication/app/os.hh"
+#include "replication/pool/os.hh"
 #include "store/base/replace_file.hh"
 
 namespace vxs::replication {

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "daemon/client/status.hh"
-#include "replication/leader/replicator.hh"
+#include "replication/pool/replicator.hh"
 
 namespace vxs::replication {
 

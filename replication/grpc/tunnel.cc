@@ -21,6 +21,7 @@
 #include "protocol/wire.hh"
 #include "replication/grpc/tcp_listener.hh"
 #include "replication/grpc/tls.hh"
+#include "store/base/unix_socket.hh"
 #include "tunnel.grpc.pb.h"
 
 namespace vxs::replication {
@@ -305,7 +306,8 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
   }
 
   Upstream connect(const std::string& member) override {
-    if (member == options_.host) return {.socket = connect_to_daemon(options_.daemon_socket)};
+    if (member == options_.host)
+      return {.socket = connect_unix(options_.daemon_socket, SOCK_STREAM).value_or(Descriptor())};
     const std::scoped_lock lock(mutex_);
     std::array<int, 2> fds{};
     if (member != leader_.name || !leader_.stub ||
@@ -520,7 +522,8 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
     if (!origin || !is_member(origin->host) || (uses_tls() && origin->host != caller)) {
       return reject(*context, origin ? origin->host : caller);
     }
-    const Descriptor socket = connect_to_daemon(options_.daemon_socket);
+    const Descriptor socket =
+        connect_unix(options_.daemon_socket, SOCK_STREAM).value_or(Descriptor());
     if (!socket) return {grpc::StatusCode::UNAVAILABLE, "the daemon is not running"};
     send_all(socket, first.data());
     std::thread receiver = try_start_thread([&] { copy_to_socket(*stream, socket); });

@@ -14,7 +14,7 @@
 
 #include "replication/grpc/client.hh"
 #include "replication/pool/members.hh"
-#include "replication/proxy/proxy.hh"
+#include "replication/pool/upstream.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {

@@ -4,8 +4,8 @@
 #include <vector>
 
 #include "daemon/client/pool_status.hh"
+#include "replication/copies/inventory.hh"
 #include "replication/health/change_tracker.hh"
-#include "replication/holder/inventory.hh"
 #include "replication/vms/pool_vms.hh"
 
 namespace vxs::replication {

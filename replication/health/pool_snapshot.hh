@@ -7,11 +7,11 @@
 #include <string>
 #include <vector>
 
+#include "replication/copies/inventory.hh"
 #include "replication/etcd/etcd.hh"
+#include "replication/ha/ha_keys.hh"
+#include "replication/ha/history_reports.hh"
 #include "replication/health/peer_links.hh"
-#include "replication/holder/inventory.hh"
-#include "replication/leader/ha_keys.hh"
-#include "replication/leader/history_reports.hh"
 #include "replication/locks/local_locks.hh"
 #include "replication/locks/lock_store.hh"
 #include "replication/pool/members.hh"

@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "replication/locks/disk_lock.hh"
-#include "replication/locks/epoch.hh"
+#include "replication/locks/generation.hh"
 #include "replication/locks/release_list.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"

@@ -13,7 +13,7 @@
 
 #include "replication/etcd/etcd.hh"
 #include "replication/locks/disk_lock.hh"
-#include "replication/locks/epoch.hh"
+#include "replication/locks/generation.hh"
 #include "replication/locks/heartbeat.hh"
 #include "replication/locks/release_list.hh"
 #include "replication/pool/members.hh"

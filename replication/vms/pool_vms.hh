@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "replication/leader/leader_key.hh"
+#include "replication/pool/leader_key.hh"
 #include "replication/vms/vm_entry.hh"
 
 namespace vxs::replication {

@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <ctime>
+
 #include <nlohmann/json.hpp>
 
 #include "store/xen/uuid.hh"
@@ -64,21 +64,6 @@ json parse(std::string_view text) { return json::parse(text, nullptr, false); }
 }  // namespace
 
 std::string vm_prefix(std::string_view store) { return fmt::format("{}{}/", kVmKeyPrefix, store); }
-
-std::string format_timestamp(std::int64_t seconds) {
-  const std::time_t time = seconds;
-  std::tm parts{};
-  ::gmtime_r(&time, &parts);
-  char text[32];
-  return {text, std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &parts)};
-}
-
-std::optional<std::int64_t> parse_timestamp(const std::string& text) {
-  std::tm parts{};
-  const char* const end = strptime(text.c_str(), "%Y-%m-%dT%H:%M:%SZ", &parts);
-  if (end == nullptr || *end != '\0') return std::nullopt;
-  return timegm(&parts);
-}
 
 std::string vm_to_json(const VmEntry& vm) { return serialise(vm_to_object(vm)); }
 

@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 #include <vector>
+#include "replication/pool/leader_key.hh"
 
 namespace vxs::replication {
 
@@ -39,11 +40,6 @@ struct VmEntry {
 inline constexpr std::string_view kVmKeyPrefix = "/vxs/vm/";
 /// Returns the key prefix of one host's VM list: "/vxs/vm/<store>/".
 [[nodiscard]] std::string vm_prefix(std::string_view store);
-
-/// Formats seconds since the Unix epoch as a UTC timestamp, e.g. "2026-12-19T23:00:01Z".
-[[nodiscard]] std::string format_timestamp(std::int64_t seconds);
-/// The inverse of format_timestamp(). Returns nullopt if `text` is malformed.
-[[nodiscard]] std::optional<std::int64_t> parse_timestamp(const std::string& text);
 
 /// Serialises a VM. Invalid UTF-8 is replaced with U+FFFD.
 [[nodiscard]] std::string vm_to_json(const VmEntry& vm);

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "replication/etcd/etcd.hh"
-#include "replication/journal/upload_planner.hh"
-#include "replication/leader/actions.hh"
+
+#include "replication/pool/actions.hh"
 #include "replication/vms/vm_entry.hh"
 
 namespace vxs::replication {

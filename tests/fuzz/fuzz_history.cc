@@ -24,10 +24,10 @@
 #include "store/history/git/pack_builder.hh"
 #include "store/history/git/tree_object.hh"
 #include "tests/fuzz/check.hh"
-#include "tools/vxs/archive/report_file.hh"
 #include "tools/vxs/cli/command_line.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/context.hh"
+#include "tools/vxs/report_file/report_file.hh"
 
 namespace {
 

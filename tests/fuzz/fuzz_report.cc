@@ -8,7 +8,7 @@
 #include "store/base/text.hh"
 #include "store/history/git/pack_builder.hh"
 #include "tests/fuzz/check.hh"
-#include "tools/vxs/archive/report_file.hh"
+#include "tools/vxs/report_file/report_file.hh"
 
 namespace {
 

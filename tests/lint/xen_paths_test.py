@@ -35,7 +35,7 @@ HELPERS = {
          # These move existing files, or create directories.
          "daemon/history/history_storage.cc", "daemon/logging/trace_file.cc", "daemon/process/directories.cc",
          "daemon/supervisor/protocol/handover.cc", "daemon/update/take_over.cc", "tools/vxs/commands/import.cc",
-         "replication/app/ha_directories.cc", "replication/copies/worker/copy.cc")),
+         "replication/ha/service/ha_directories.cc", "replication/copies/worker/copy.cc")),
     "store/base/table.hh": (
         re.compile(r"width_? = std::max\(\w*width|format\(.*(\{:[<>][\d{].*){2}|(\{:[<>][\d{].*){3}"),
         ("width = std::max(width, name.size());", 'kRow = "{:<20} {:>8} {:<{}}"'),

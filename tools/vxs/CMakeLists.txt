@@ -14,10 +14,10 @@ vxs_library(vxs_ingest
     ingest/watch_table.cc
   LINK vxs_history vxs_transactions)
 
-vxs_library(vxs_report_archive
+vxs_library(vxs_report_file
   SOURCES
-    archive/report_file.cc
-    archive/report_pack.cc
+    report_file/report_file.cc
+    report_file/report_pack.cc
   LINK vxs_history)
 
 vxs_library(vxs_tool
@@ -76,7 +76,7 @@ vxs_library(vxs_tool
     web/query.cc
     web/server.cc
     web/xen_tables.cc
-  LINK vxs_client_query vxs_history vxs_report_archive vxs_transactions vxs_web_assets
+  LINK vxs_client_query vxs_history vxs_report_file vxs_transactions vxs_web_assets
     PkgConfig::libevent_extra)
 
 vxs_library(vxs_diagnosis
@@ -166,7 +166,7 @@ set_target_properties(vxs PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_D
 
 # Queries spend their time in vxs_history and its libraries.
 vxs_optimise_less(
-  vxs vxs_cli vxs_commands vxs_diagnosis vxs_ingest vxs_report vxs_report_archive vxs_tool)
+  vxs vxs_cli vxs_commands vxs_diagnosis vxs_ingest vxs_report vxs_report_file vxs_tool)
 
 # commands/git.cc includes this script as a string, so that vxs also works without being installed.
 set(script ${PROJECT_SOURCE_DIR}/systemd/git-as-owner)

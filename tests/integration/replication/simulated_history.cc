@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <array>
 
-#include "replication/leader/history_sharer.hh"
+#include "replication/ha/history_sharer.hh"
 #include "store/base/replace_file.hh"
 #include "tests/support/store/fault_env.hh"
 

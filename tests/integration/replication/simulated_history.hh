@@ -9,7 +9,7 @@
 #include <functional>
 #include <memory>
 
-#include "replication/leader/leader.hh"
+#include "replication/ha/leader.hh"
 #include "tests/integration/replication/simulation.hh"
 
 namespace vxs::test {

@@ -13,9 +13,9 @@
 #include <random>
 #include <set>
 
-#include "replication/journal/journal_chunks.hh"
-#include "replication/leader/leader.hh"
-#include "replication/leader/recovery.hh"
+#include "replication/ha/journal/journal_chunks.hh"
+#include "replication/ha/leader.hh"
+#include "replication/ha/recovery.hh"
 #include "store/base/bytes.hh"
 #include "tests/integration/replication/simulated_history.hh"
 #include "tests/support/replication/fake_etcd.hh"

@@ -10,7 +10,7 @@
 #include <fstream>
 #include <map>
 
-#include "replication/leader/leader_key.hh"
+#include "replication/pool/leader_key.hh"
 #include "tests/support/aged_store.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"

@@ -8,7 +8,7 @@
 #include <cstdlib>
 #include <optional>
 
-#include "replication/leader/leader_key.hh"
+#include "replication/pool/leader_key.hh"
 #include "tests/bench/sample_tree.hh"
 #include "tests/bench/server.hh"
 #include "tests/support/eventually.hh"

@@ -9,7 +9,7 @@
 #include <map>
 #include <thread>
 
-#include "replication/leader/ha_keys.hh"
+#include "replication/ha/ha_keys.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"

@@ -7,7 +7,7 @@
 #include <regex>
 #include <set>
 
-#include "replication/leader/leader_key.hh"
+#include "replication/pool/leader_key.hh"
 #include "tests/support/aged_store.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"

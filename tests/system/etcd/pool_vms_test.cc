@@ -9,7 +9,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "replication/leader/leader_key.hh"
+#include "replication/pool/leader_key.hh"
 #include "replication/vms/vm_entry.hh"
 #include "store/base/version.hh"
 #include "tests/support/aged_store.hh"

@@ -3,7 +3,7 @@ vxs_test(replication_test
     discovery_test.cc
     disk_identity_test.cc
     disk_lock_test.cc
-    holder_test.cc
+    copies_test.cc
     history_age_test.cc
     host_locks_test.cc
     upload_planner_test.cc

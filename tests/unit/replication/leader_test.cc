@@ -1,6 +1,6 @@
 // Unit tests of Leader, Mirror and Bootstrap, using an in-memory etcd that replies immediately.
 // Also tests the leader key format and the linearizability checker.
-#include "replication/leader/leader.hh"
+#include "replication/ha/leader.hh"
 
 #include <gmock/gmock.h>
 
@@ -8,9 +8,9 @@
 #include <cstdio>
 #include <functional>
 
-#include "replication/leader/bootstrap.hh"
-#include "replication/leader/mirror.hh"
-#include "replication/leader/recovery.hh"
+#include "replication/ha/bootstrap.hh"
+#include "replication/ha/recovery.hh"
+#include "replication/pool/agent.hh"
 #include "tests/support/replication/fake_etcd.hh"
 #include "tests/support/replication/journal_builder.hh"
 #include "tests/support/replication/linearizable.hh"

@@ -1,6 +1,6 @@
 // Tests ProxySession against a scripted daemon. Messages are written as "TYPE tx payload", with
 // spaces in place of NULs.
-#include "replication/proxy/proxy_session.hh"
+#include "replication/ha/proxy/proxy_session.hh"
 
 #include <gmock/gmock.h>
 

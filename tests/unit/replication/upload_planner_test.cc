@@ -1,14 +1,14 @@
 // Tests UploadPlanner and JournalRestorer. However the journal directory changes, etcd must hold a
 // valid journal after every transaction, and that journal must contain all records that the planner
 // reports as replicated.
-#include "replication/journal/upload_planner.hh"
+#include "replication/ha/journal/upload_planner.hh"
 
 #include <gmock/gmock.h>
 
 #include <optional>
 #include <random>
 
-#include "replication/journal/journal_restorer.hh"
+#include "replication/ha/journal/journal_restorer.hh"
 #include "tests/support/replication/fake_etcd.hh"
 #include "tests/support/replication/journal_builder.hh"
 #include "tests/support/store/fault_env.hh"

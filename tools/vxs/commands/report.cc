@@ -17,7 +17,6 @@
 #include "store/base/replace_file.hh"
 #include "store/base/text.hh"
 #include "store/base/version.hh"
-#include "tools/vxs/archive/report_file.hh"
 #include "tools/vxs/cli/command_line.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
@@ -25,6 +24,7 @@
 #include "tools/vxs/output/json.hh"
 #include "tools/vxs/output/permission.hh"
 #include "tools/vxs/report/history_filter.hh"
+#include "tools/vxs/report_file/report_file.hh"
 
 namespace vxs::tools {
 namespace {

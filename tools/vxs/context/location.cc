@@ -24,11 +24,11 @@
 #include "store/base/read_text.hh"
 #include "store/base/text.hh"
 #include "store/history/format/expiry.hh"
-#include "tools/vxs/archive/report_file.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/output/errors.hh"
 #include "tools/vxs/output/permission.hh"
+#include "tools/vxs/report_file/report_file.hh"
 
 namespace vxs::tools {
 namespace {

@@ -14,10 +14,10 @@
 #include "store/history/git/commit_object.hh"
 #include "store/history/reader/attempts.hh"
 #include "store/history/reader/refusals.hh"
-#include "tools/vxs/archive/report_pack.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/report/message_filter.hh"
 #include "tools/vxs/report/tree_filter.hh"
+#include "tools/vxs/report_file/report_pack.hh"
 
 namespace vxs::tools {
 namespace {

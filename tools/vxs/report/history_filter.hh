@@ -5,9 +5,9 @@
 
 #include "store/base/result.hh"
 #include "store/history/reader/repository.hh"
-#include "tools/vxs/archive/report_file.hh"
 #include "tools/vxs/report/anonymiser.hh"
 #include "tools/vxs/report/scope.hh"
+#include "tools/vxs/report_file/report_file.hh"
 
 namespace vxs::tools {
 
