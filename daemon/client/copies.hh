@@ -30,10 +30,10 @@ struct HostCopy {
   std::string warning;    ///< why it was not brought up to date; empty if it was
 };
 
-/// Has the service update the copy of `host` from that host, or else from the holder with the
-/// newest copy. Returns the existing copy with a warning if that fails or the service is stopped.
-/// `progress` receives a line about once a second. An unreachable host costs a few seconds, and a
-/// first fetch can take minutes; it continues if the caller exits. Thread-safe.
+/// Has the service update the copy of `host` from that host, or else from the history server with
+/// the newest copy. Returns the existing copy with a warning if that fails or the service is
+/// stopped. `progress` receives a line about once a second. An unreachable host costs a few
+/// seconds, and a first fetch can take minutes; it continues if the caller exits. Thread-safe.
 /// Error: kNotFound, with the cause and a hint.
 [[nodiscard]] Result<HostCopy> request_copy(
     const CopyPaths& paths, const std::string& host,
@@ -43,16 +43,17 @@ struct HostCopy {
 /// returns CopyPaths::hosts(). Does not wait for the network.
 [[nodiscard]] std::vector<std::string> hosts_with_history(const CopyPaths& paths);
 
-/// Returns the hosts whose current copy on a holder lacks the VM with this name or UUID, and so
-/// need not be fetched. Fails if no holder is reachable.
+/// Returns the hosts whose current copy on a history server lacks the VM with this name or UUID,
+/// and so need not be fetched. Fails if no history server is reachable.
 [[nodiscard]] Result<std::vector<std::string>> hosts_without_vm(const CopyPaths& paths,
                                                                 const std::string& vm);
 
 struct RemovedHosts {
   std::vector<std::string> names;
-  bool is_complete = false;  ///< the service and every holder have replied
+  bool is_complete = false;  ///< the service and every history server have replied
 };
-/// Returns the former members of which a holder or this machine has a copy. Can take ten seconds.
+/// Returns the former members of which a history server or this machine has a copy. Can take ten
+/// seconds.
 [[nodiscard]] RemovedHosts removed_hosts(const CopyPaths& paths);
 
 /// The first byte of a packet on the service's SOCK_SEQPACKET socket. The rest is text.

@@ -50,7 +50,7 @@ HistoryNotice HistoryNotice::parse(std::string_view text) {
 
 std::string HistoryGrant::format() const {
   std::string text = fmt::format("command {}\nmay-write {:d}\nunknown-copy {:d}\nawaited {}\n",
-                                 command, may_write, has_unknown_copy, awaited_seq);
+                                 command, may_write, keeps_whole_journal, awaited_seq);
   for (const Seq seq : copies) text += fmt::format("copy {}\n", seq);
   for (const std::string& rule : rules) text += fmt::format("rule {}\n", rule);
   return text;
@@ -62,7 +62,7 @@ HistoryGrant HistoryGrant::parse(std::string_view text) {
     const std::string_view name = consume_until(value, ' ');
     if (name == "command") grant.command = parse_integer<std::uint64_t>(value).value_or(0);
     if (name == "may-write") grant.may_write = value == "1";
-    if (name == "unknown-copy") grant.has_unknown_copy = value == "1";
+    if (name == "unknown-copy") grant.keeps_whole_journal = value == "1";
     if (name == "awaited") grant.awaited_seq = parse_integer<Seq>(value).value_or(0);
     if (name == "copy") grant.copies.insert(parse_integer<Seq>(value).value_or(0));
     if (name == "rule") grant.rules.emplace(value);

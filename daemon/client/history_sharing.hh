@@ -52,9 +52,9 @@ struct HistoryGrant {
   RuleSet rules{};         ///< They apply in addition to the configured rules.
   /// The last record of each copy for which the journal should keep the later records.
   std::set<Seq> copies{};
-  bool has_unknown_copy = true;  ///< The journal should keep all its records.
-  std::uint64_t command = 0;     ///< The commands up to this ID have reached the other members.
-  Seq awaited_seq = 0;           ///< The records up to this one should be published promptly.
+  bool keeps_whole_journal = true;  ///< The journal should keep all its records.
+  std::uint64_t command = 0;        ///< The commands up to this ID have reached the other members.
+  Seq awaited_seq = 0;              ///< The records up to this one should be published promptly.
 
   [[nodiscard]] std::string format() const;
   [[nodiscard]] static HistoryGrant parse(std::string_view text);

@@ -68,7 +68,7 @@ void SharedHistory::update() {
 void SharedHistory::release_records() {
   const std::uint64_t max_bytes = std::min(kMaxBytesForCopies, config_.journal_max_bytes / 2);
   const Seq written = std::min(process_.durable_seq(), journal_.last_seq());
-  if (grant_.has_unknown_copy && journal_.bytes() <= max_bytes) return;
+  if (grant_.keeps_whole_journal && journal_.bytes() <= max_bytes) return;
   for (auto copy = grant_.copies.lower_bound(journal_start(journal_)); copy != grant_.copies.end();
        ++copy) {
     journal_.history_done(std::min(*copy, written));

@@ -21,36 +21,36 @@
 namespace vxs::replication {
 namespace {
 
-/// A mirror is considered abandoned after this many intervals without a heartbeat.
+/// An agent is considered abandoned after this many intervals without a heartbeat.
 constexpr int kTtlIntervals = 5;
-/// A clean shutdown waits for the holders to fetch the history, and then for etcd to take the VM
-/// list. Together, these must stay below the unit's TimeoutStopSec.
+/// A clean shutdown waits for the history servers to fetch the history, and then for etcd to take
+/// the VM list. Together, these must stay below the unit's TimeoutStopSec.
 constexpr Time kFinalCopyTimeout = std::chrono::seconds(7);
 constexpr Time kFinalUploadTimeout = std::chrono::seconds(5);
 /// A thread that waits for a hung disk must not keep the service from being restarted.
 constexpr unsigned kExitTimeoutSeconds = 60;
 
-class MirrorHost final : public Host {
+class AgentHost final : public Host {
  public:
-  MirrorHost(Mirror& mirror, const Signals& signals, VmPublisher* vms, CopyService& copies)
-      : mirror_(mirror), signals_(signals), vms_(vms), copies_(copies) {}
+  AgentHost(Agent& agent, const Signals& signals, VmPublisher* vms, CopyService& copies)
+      : agent_(agent), signals_(signals), vms_(vms), copies_(copies) {}
 
   [[nodiscard]] bool is_shutting_down() const { return final_copy_.joinable(); }
 
   void process_events(Time deadline) override {
-    if (mirror_.is_active() && !std::exchange(is_mirroring_, true))
+    if (agent_.is_active() && !std::exchange(is_publishing_, true))
       spdlog::info("publishing this host's heartbeat to etcd");
     if (is_shutting_down()) deadline = std::min(deadline, now() + std::chrono::milliseconds(20));
     // poll() ignores negative descriptors.
     wait_readable({signals_.fd(), vms_ == nullptr ? -1 : vms_->fd()}, deadline);
-    if (vms_ != nullptr) vms_->step(mirror_);
+    if (vms_ != nullptr) vms_->step(agent_);
     if (signals_.consume() && !is_shutting_down()) begin_shutdown();
     if (is_copied_ || now() >= copy_deadline_) {
       final_copy_.request_stop();
-      mirror_.resign();
+      agent_.resign();
       shutdown_deadline_ = std::min(shutdown_deadline_, now() + kFinalUploadTimeout);
     }
-    if (now() >= shutdown_deadline_ || copies_.is_witness()) mirror_.abandon();
+    if (now() >= shutdown_deadline_ || copies_.is_witness()) agent_.abandon();
   }
 
   void stop() override {
@@ -63,34 +63,34 @@ class MirrorHost final : public Host {
     spdlog::info("shutting down");
     copy_deadline_ = now() + kFinalCopyTimeout;
     final_copy_ = std::jthread([this](const std::stop_token& stop) {
-      copies_.wait_for_holders(stop);
+      copies_.wait_for_servers(stop);
       is_copied_ = true;
     });
   }
 
-  Mirror& mirror_;
+  Agent& agent_;
   const Signals& signals_;
   VmPublisher* const vms_;
   CopyService& copies_;
-  bool is_mirroring_ = false;
+  bool is_publishing_ = false;
   Time copy_deadline_ = Time::max(), shutdown_deadline_ = Time::max();
   std::atomic<bool> is_copied_ = false;
   std::jthread final_copy_;
 };
 
 /// Returns true after a signal, and false if this machine turns out to be a witness.
-Result<bool> run_host(Context& context, const MirrorOptions& options, const std::string& socket,
+Result<bool> run_host(Context& context, const AgentOptions& options, const std::string& socket,
                       CopyService& copies) {
   const auto env = make_posix_env();
-  Mirror mirror({.store = context.options.name,
-                 .host = context.options.name,
-                 .id = fmt::format("{:016x}", env->random_bits()),
-                 .ttl = options.interval * kTtlIntervals,
-                 .interval = options.interval});
+  Agent agent({.store = context.options.name,
+               .host = context.options.name,
+               .id = fmt::format("{:016x}", env->random_bits()),
+               .ttl = options.interval * kTtlIntervals,
+               .interval = options.interval});
   std::optional<VmPublisher> vms;
   if (options.vms) vms.emplace(context.etcd, context.options.name, options.allow_duplicates);
-  MirrorHost host(mirror, context.signals, vms ? &*vms : nullptr, copies);
-  VXS_TRY(run(mirror, context.etcd, host, std::filesystem::path(socket).parent_path()));
+  AgentHost host(agent, context.signals, vms ? &*vms : nullptr, copies);
+  VXS_TRY(run(agent, context.etcd, host, std::filesystem::path(socket).parent_path()));
   return host.is_shutting_down();
 }
 
@@ -110,7 +110,7 @@ void run_lock_sync(const std::stop_token& stop, const Options& options) {
   if (!result) spdlog::error("cannot synchronise the disk locks: {}", result.error().text());
 }
 
-Result<void> run_services(Context& context, const MirrorOptions& options,
+Result<void> run_services(Context& context, const AgentOptions& options,
                           const config::Config& daemon) {
   CopyService copies({.name = context.options.name,
                       .etcd = context.options.etcd,
@@ -136,7 +136,7 @@ Result<void> run_services(Context& context, const MirrorOptions& options,
 
 }  // namespace
 
-int run(Context& context, const MirrorOptions& options) {
+int run(Context& context, const AgentOptions& options) {
   const auto daemon = context.options.daemon_config();
   if (!daemon) return report_error(kExitUsage, daemon.error());
   // Selects the socket that libxenstore uses.

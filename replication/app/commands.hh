@@ -23,7 +23,7 @@ struct Context {
   }
 };
 
-int run(Context& context, const MirrorOptions& options);
+int run(Context& context, const AgentOptions& options);
 int run(Context& context, const ServeOptions& options);
 int run(Context& context, const StatusOptions& options);
 int run(Context& context, const VmsOptions& options);

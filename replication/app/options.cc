@@ -45,7 +45,7 @@ auto check_range(std::uint64_t min, std::uint64_t max) {
 /// The variables that CLI11 parses into. Only the options of the selected subcommand are returned.
 struct ParsedArgs {
   Options options;
-  MirrorOptions mirror;
+  AgentOptions agent;
   ServeOptions serve;
   LockOptions lock;
   RecordsOptions records;
@@ -99,21 +99,21 @@ void add_common(CLI::App& app, ParsedArgs& parsed) {
       ->type_name("DIR");
 }
 
-void add_mirror(CLI::App& app, ParsedArgs& parsed) {
-  CLI::App* mirror =
+void add_agent(CLI::App& app, ParsedArgs& parsed) {
+  CLI::App* agent =
       cli11::add_subcommand(app, "agent", "Publish this host's heartbeat, VMs and locks");
-  mirror->alias("mirror");  // for the units of 0.4.0
-  mirror->footer(
+  agent->alias("mirror");  // for the units of 0.4.0
+  agent->footer(
       "Runs until it receives a signal.\n\n"
       "Examples:\n"
       "  vxenstored-replicate agent --interval 2s\n");
-  mirror->add_flag("--vms,!--no-vms", parsed.mirror.vms,
-                   "Publish the list of running VMs (default: on)");
-  add_duration(*mirror, "--interval", parsed.mirror.interval, {100ms, 5s},
+  agent->add_flag("--vms,!--no-vms", parsed.agent.vms,
+                  "Publish the list of running VMs (default: on)");
+  add_duration(*agent, "--interval", parsed.agent.interval, {100ms, 5s},
                "Send a heartbeat at this interval (default: 1s)");
-  mirror
+  agent
       ->add_option(
-          "--allow-duplicates", parsed.mirror.allow_duplicates,
+          "--allow-duplicates", parsed.agent.allow_duplicates,
           "Let the VMs with these names share a name or a\nwritable disk with VMs on other hosts")
       ->type_name("GLOB...");
 }
@@ -211,7 +211,7 @@ void add_copies(CLI::App& pool, CopiesOptions& options) {
       "  vxs pool copies --enable         Keep the copies wherever etcd runs\n"
       "  vxs pool copies --delete host-a  Delete the history of a removed host\n");
   copies->add_flag("--enable", options.enable, "Keep the copies on the machines that run etcd");
-  copies->add_option("--holders", options.holders, "Keep the copies on these machines")
+  copies->add_option("--servers,--holders", options.servers, "Keep the copies on these machines")
       ->type_name("NAME...")
       ->delimiter(',')
       ->check(check_name)
@@ -219,7 +219,7 @@ void add_copies(CLI::App& pool, CopiesOptions& options) {
   copies->add_option("--delete", options.deleted_host, "Delete all copies of this host's history")
       ->type_name("HOST")
       ->check(check_name)
-      ->excludes("--enable", "--holders");
+      ->excludes("--enable", "--servers");
 }
 
 void add_bootstrap(CLI::App& pool, ParsedArgs& parsed) {
@@ -372,8 +372,8 @@ CLI::App* command_for_key(CLI::App& app, std::string_view key) {
   if (key == "fence" || key == "fence-timeout") {
     return app.get_subcommand("pool")->get_subcommand("release");
   }
-  CLI::App* const mirror = app.get_subcommand("agent");
-  return mirror->get_option_no_throw(fmt::format("--{}", key)) != nullptr ? mirror : &app;
+  CLI::App* const agent = app.get_subcommand("agent");
+  return agent->get_option_no_throw(fmt::format("--{}", key)) != nullptr ? agent : &app;
 }
 
 /// Passes a key in [replication] or [ha-store] to the option of the same name, unless the command
@@ -416,7 +416,7 @@ bool is_pool_query(const CLI::App& app) {
   if (selected.empty()) return true;
   const CLI::App& query = *selected.front();
   if (query.get_name() == "copies" &&
-      query.count("--enable") + query.count("--holders") + query.count("--delete") != 0)
+      query.count("--enable") + query.count("--servers") + query.count("--delete") != 0)
     return false;
   return client::is_pool_query(query.get_name());
 }
@@ -476,7 +476,7 @@ Result<Command> select_pool_command(const CLI::App& pool, ParsedArgs& parsed) {
 
 Result<Command> select_command(const CLI::App& app, ParsedArgs& parsed) {
   const CLI::App& command = *app.get_subcommands().front();
-  if (command.get_name() == "agent") return parsed.mirror;
+  if (command.get_name() == "agent") return parsed.agent;
   if (command.get_name() == "records") return parsed.records;
   if (command.get_name() == "serve") {
     if (parsed.serve.request_timeout == 0ms) {
@@ -500,8 +500,8 @@ void set_call_timeout(Options& options) {
   if (const auto* serve = std::get_if<ServeOptions>(&options.command)) {
     etcd.call_timeout = serve->ttl / 5;
     etcd.timeout_setting = "ttl in [ha-store] to at least 10 times its latency";
-  } else if (const auto* mirror = std::get_if<MirrorOptions>(&options.command)) {
-    etcd.call_timeout = mirror->interval;
+  } else if (const auto* agent = std::get_if<AgentOptions>(&options.command)) {
+    etcd.call_timeout = agent->interval;
     etcd.timeout_setting = "interval in [replication] to at least twice its latency";
   } else if (std::holds_alternative<LockOptions>(options.command)) {
     // The last attempt may try every member, and must end before the hotplug script is killed.
@@ -529,7 +529,7 @@ Result<void> complete_options(CLI::App& app, ParsedArgs& parsed) {
   // The default directories describe another pool.
   if (!options.locks.is_synced && std::holds_alternative<ServeOptions>(options.command))
     options.locks.run_dir = options.locks.state_dir = parsed.serve.state_dir + "/locks";
-  options.locks.interval = std::min(2 * parsed.mirror.interval, kLockHeartbeatInterval);
+  options.locks.interval = std::min(2 * parsed.agent.interval, kLockHeartbeatInterval);
   if (!options.etcd.members.empty()) return {};
   return invalid("this host is not in a pool: no etcd endpoint is configured",
                  fmt::format("run 'vxs pool create' or 'vxs pool join'. To use your own etcd, set "
@@ -559,7 +559,7 @@ Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv)
   ParsedArgs parsed;
   parsed.options.name = daemon::host_name();
   add_common(app, parsed);
-  add_mirror(app, parsed);
+  add_agent(app, parsed);
   add_serve(app, parsed);
   add_pool(app, parsed);
   add_lock(app, parsed);

@@ -18,7 +18,7 @@
 namespace vxs::replication {
 
 /// `agent`: publishes this host's heartbeat, VMs and locks.
-struct MirrorOptions {
+struct AgentOptions {
   bool vms = true;  ///< publish the VM list
   std::chrono::milliseconds interval{1000};
   /// Globs for the names of VMs that may share a name or a writable disk with a VM on another host.
@@ -59,7 +59,7 @@ struct RecoverOptions {
 /// `pool copies`: lists the copies of the hosts' histories, unless one of the changes is selected.
 struct CopiesOptions {
   bool enable = false;
-  std::vector<std::string> holders;
+  std::vector<std::string> servers;
   std::string deleted_host;
   bool json = false;
 };
@@ -112,7 +112,7 @@ struct Options {
   vxs::config::ConfigFiles files;  ///< that file and its drop-ins
   HostLockOptions locks;
   std::string ha_state_dir;  ///< ServeOptions::state_dir, for the other commands
-  std::variant<MirrorOptions, ServeOptions, StatusOptions, VmsOptions, WatchOptions,
+  std::variant<AgentOptions, ServeOptions, StatusOptions, VmsOptions, WatchOptions,
                BootstrapOptions, TransferOptions, RecoverOptions, LocksOptions, ReleaseOptions,
                LockOptions, RecordsOptions, CopiesOptions, ConfirmOptions>
       command;

@@ -1,5 +1,5 @@
-// `vxs pool copies`: lists the copies of the hosts' histories, selects the holders, or deletes
-// copies.
+// `vxs pool copies`: lists the copies of the hosts' histories, selects the history servers, or
+// deletes copies.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <unistd.h>
@@ -21,7 +21,7 @@ namespace vxs::replication {
 namespace {
 
 constexpr const char* kCopyLayout =
-    "{HOST:<20} {HOLDER:<20} {STATE:<12} {AGE:>8} {SEQ:>12} {SIZE:>10}{}\n";
+    "{HOST:<20} {SERVER:<20} {STATE:<12} {AGE:>8} {SEQ:>12} {SIZE:>10}{}\n";
 
 /// Uses the certificate of etcd's root user, if the set-up has installed one on this machine.
 Result<std::unique_ptr<Etcd>> connect_as_administrator(ClientOptions options) {
@@ -41,7 +41,7 @@ Result<void> put_as_administrator(Etcd& etcd, const Transaction::Put& put) {
                    "certificate of its root user with --cert and --key");
 }
 
-Result<void> change_holders(Context& context, const std::vector<std::string>& names) {
+Result<void> change_servers(Context& context, const std::vector<std::string>& names) {
   const auto etcd = VXS_TRY(connect_as_administrator(context.options.etcd));
   const CopyPolicy policy = VXS_TRY(read_copy_policy(*etcd));
   for (const std::string& name : names) {
@@ -49,9 +49,9 @@ Result<void> change_holders(Context& context, const std::vector<std::string>& na
   }
   if (names.empty() && policy.etcd_machines.empty()) {
     return not_found("no member is registered as running etcd",
-                     "name the holders with 'vxs pool copies --holders NAME...'");
+                     "name the history servers with 'vxs pool copies --servers NAME...'");
   }
-  VXS_TRY(put_as_administrator(*etcd, select_holders(names)));
+  VXS_TRY(put_as_administrator(*etcd, select_servers(names)));
   fmt::print("The copies of the hosts' histories are kept on {}.\n",
              names.empty() ? "the machines that run etcd" : fmt::to_string(fmt::join(names, ", ")));
   return {};
@@ -62,15 +62,17 @@ Result<void> delete_copies(Context& context, const std::string& host) {
       VXS_TRY(survey_copies(context.etcd, context.options.name, context.options.etcd));
   const bool is_member = survey.policy.members.contains(host);
   bool may_exist = is_member || survey.inventories.empty();
-  // The time exceeds any generation that a restore of etcd has lost, or that an absent holder has.
+  // The time exceeds any generation that a restore of etcd has lost, or that an absent history
+  // server has.
   CopyGeneration generation = std::max(survey.policy.generations[host],
                                        static_cast<CopyGeneration>(std::time(nullptr)) * 1000);
-  for (const auto& [holder, inventory] : survey.inventories) {
+  for (const auto& [server, inventory] : survey.inventories) {
     may_exist = may_exist || !inventory || inventory->contains(host);
     if (inventory && inventory->contains(host))
       generation = std::max(generation, inventory->at(host).generation);
   }
-  if (!may_exist) return not_found("no holder has a copy of " + host, "see 'vxs pool copies'");
+  if (!may_exist)
+    return not_found("no history server has a copy of " + host, "see 'vxs pool copies'");
   const auto etcd = VXS_TRY(connect_as_administrator(context.options.etcd));
   VXS_TRY(put_as_administrator(*etcd, set_generation(host, generation + 1)));
   fmt::print("Each machine deletes its copy of {} now, or when it returns.\n", host);
@@ -87,7 +89,7 @@ std::string_view copy_state_name(const CopyEntry& copy, bool is_member) {
   return copy.is_complete ? "current" : "fetching";
 }
 
-void print_copy(const std::string& host, const std::string& holder, const CopyEntry& copy,
+void print_copy(const std::string& host, const std::string& server, const CopyEntry& copy,
                 bool is_member, bool json) {
   std::string state(copy_state_name(copy, is_member));
   const std::string error = is_member && copy.offer.sharing == Sharing::kShared ? copy.error : "";
@@ -95,12 +97,12 @@ void print_copy(const std::string& host, const std::string& holder, const CopyEn
   if (copy.offer.state.age_us >= 0) age = copy.offer.state.age_us / 1'000'000;
   if (!json) {
     return fmt::print("{}", Table(kCopyLayout)
-                                .line(host, holder, state, age ? format_age(*age) : "-", copy.seq,
+                                .line(host, server, state, age ? format_age(*age) : "-", copy.seq,
                                       format_size(copy.bytes), error.empty() ? "" : "  " + error));
   }
   std::ranges::replace(state, '-', '_');
   fmt::print("{}", json_line("pool_copy", {{"host", host},
-                                           {"holder", holder},
+                                           {"holder", server},
                                            {"state", state},
                                            {"age_seconds", or_null(age)},
                                            {"seq", copy.seq},
@@ -131,15 +133,15 @@ int list_copies(Context& context, bool json) {
     list_local_copies(context.options, json);
     return context.report_failure("cannot list the copies on other machines: ", survey.error());
   }
-  if (survey->policy.holders.empty())
-    return context.report_error(kExitRefused, no_holders_error().value());
+  if (survey->policy.servers.empty())
+    return context.report_error(kExitRefused, no_servers_error().value());
   int status = kExitOk;
   std::map<std::pair<std::string, std::string>, CopyEntry> rows;
-  for (const auto& [holder, inventory] : survey->inventories) {
+  for (const auto& [server, inventory] : survey->inventories) {
     if (!inventory)
-      status = context.report_failure(fmt::format("cannot list the copies on {}: ", holder),
+      status = context.report_failure(fmt::format("cannot list the copies on {}: ", server),
                                       inventory.error());
-    for (const auto& [host, copy] : inventory.value_or(Inventory())) rows[{host, holder}] = copy;
+    for (const auto& [host, copy] : inventory.value_or(Inventory())) rows[{host, server}] = copy;
   }
   print_copies_header(json);
   for (const auto& [names, copy] : rows) {
@@ -157,9 +159,10 @@ int run(Context& context, const CopiesOptions& options) {
     return deleted ? kExitOk
                    : context.report_failure("cannot delete the copies: ", deleted.error());
   }
-  if (!options.enable && options.holders.empty()) return list_copies(context, options.json);
-  const auto changed = change_holders(context, options.holders);
-  return changed ? kExitOk : context.report_failure("cannot select the holders: ", changed.error());
+  if (!options.enable && options.servers.empty()) return list_copies(context, options.json);
+  const auto changed = change_servers(context, options.servers);
+  return changed ? kExitOk
+                 : context.report_failure("cannot select the history servers: ", changed.error());
 }
 
 }  // namespace vxs::replication

@@ -28,7 +28,7 @@ class StoreSession {
   Result<StoreState> state() {
     const Page page = VXS_TRY(context_.etcd.read(state_request(store_)));
     StoreState state = VXS_TRY(parse_state_reply(store_, page));
-    if (state.key && !is_mirror(state.key->state)) return state;
+    if (state.key && !is_agent(state.key->state)) return state;
     return not_found(fmt::format("HA store '{}' not found in etcd", store_),
                      "run 'vxs pool' to list the stores");
   }

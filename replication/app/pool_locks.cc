@@ -46,7 +46,7 @@ void print_holder(const std::string& disk, const Holder& holder, bool json) {
                                            {"lock_time", format_timestamp(holder.since)}}));
 }
 
-/// Returns the revision of the latest heartbeat from the host's mirror or its part of the HA store.
+/// Returns the revision of the latest heartbeat from the host's agent or its part of the HA store.
 Result<std::int64_t> read_service_heartbeats(Etcd& etcd, const std::string& host) {
   const std::string store = ServeOptions().store;
   const std::array requests{ReadRequest{.from = leader_key_name(host)},

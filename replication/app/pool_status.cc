@@ -64,7 +64,7 @@ std::string copies_notice(const PoolSnapshot& snapshot, const std::string& confi
       fmt::format(
           "The hosts' histories are not copied, so that of a failed host is unavailable. "
           "To keep copies, run 'vxs pool copies {}'.",
-          snapshot.copies->policy.etcd_machines.empty() ? "--holders NAME..." : "--enable"));
+          snapshot.copies->policy.etcd_machines.empty() ? "--servers NAME..." : "--enable"));
 }
 
 std::string format_host_row(const Table& table, const PoolStore& store, const PoolLocks& locks) {

@@ -35,8 +35,8 @@ Result<Hosts> read_hosts(Etcd& etcd, bool last_boot) {
   std::erase_if(hosts,
                 [](const PoolStore& store) { return store.is_ha_store() && store.vms.empty(); });
   if (std::ranges::all_of(hosts, &PoolStore::is_reachable)) return hosts;
-  if (const auto view = read_lock_view(etcd, ""); view && view->epoch.number != 0) {
-    const auto awaited = view->epoch.awaited(view->observation.members);
+  if (const auto view = read_lock_view(etcd, ""); view && view->generation.number != 0) {
+    const auto awaited = view->generation.awaited(view->observation.members);
     for (PoolStore& host : hosts)
       host.is_awaited = !host.is_reachable() && awaited.contains(host.name);
   }

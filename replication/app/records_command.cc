@@ -76,8 +76,8 @@ Result<void> delete_machine(Etcd& etcd, const PoolMachine& machine) {
 /// Fails if the host may have locks that etcd has lost.
 Result<void> check_has_reported(Etcd& etcd, const PoolMachine& host) {
   const LockView view = VXS_TRY(read_lock_view(etcd, host.name));
-  const Epoch epoch = check_epoch(view.epoch, view.observation, {});
-  const std::set<std::string> awaited = epoch.awaited(view.observation.members);
+  const LockGeneration generation = check_generation(view.generation, view.observation, {});
+  const std::set<std::string> awaited = generation.awaited(view.observation.members);
   if (!awaited.contains(host.name)) return {};
   return rejected(host.is_witness ? "it has yet to join the restored pool"
                                   : "its disk locks are unknown because it has yet to report them",
@@ -136,12 +136,12 @@ Result<void> await_confirmation(Etcd& etcd, const PoolMachine& self) {
 /// otherwise suspect --force-new-cluster, and wait for the report of a host that is down.
 Result<void> keep_locks(Etcd& etcd, const PoolMachine& /*machine*/) {
   LockView view = VXS_TRY(read_lock_view(etcd, ""));
-  Epoch epoch = view.epoch;
-  if (!epoch.is_open() || epoch.cluster.id != view.observation.cluster.id) return {};
-  ++epoch.number;
-  epoch.id = random_lock_id();
-  epoch.cluster = view.observation.cluster;
-  return write_epoch(etcd, view, epoch);
+  LockGeneration generation = view.generation;
+  if (!generation.is_open() || generation.cluster.id != view.observation.cluster.id) return {};
+  ++generation.number;
+  generation.id = random_lock_id();
+  generation.cluster = view.observation.cluster;
+  return write_generation(etcd, view, generation);
 }
 
 struct RecordsAction {

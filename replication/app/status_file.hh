@@ -18,7 +18,7 @@ class StatusFile {
  public:
   /// `directory` is the directory of the store's socket. If it is empty, no file is written.
   explicit StatusFile(const std::string& directory);
-  /// Removes a mirror's file. An HA member's file remains and reports that the replicator has
+  /// Removes an agent's file. An HA member's file remains and reports that the replicator has
   /// exited.
   ~StatusFile();
   StatusFile(const StatusFile&) = delete;

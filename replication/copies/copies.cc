@@ -40,7 +40,7 @@ std::vector<std::string> copy_arguments(const char* command, const CopyOptions& 
           "host=" + options.host,
           fmt::format("max-bytes={}", options.max_bytes),
           fmt::format("reserved-bytes={}", options.reserved_bytes),
-          fmt::format("converges={:d}", options.converges),
+          fmt::format("converges={:d}", options.is_ha_store),
           fmt::format("turn-ms={}", options.turn.count()),
           fmt::format("updated-us={}", record.updated_us),
           fmt::format("current-us={}", record.current_us),
@@ -91,7 +91,7 @@ Result<SourceState> copy_state(const std::string& repository, const std::string&
 
 bool check_copy(const CopyOptions& options, const SourceState& source) {
   auto record = store::read_copy_record(options.repository, options.run_directory);
-  if (!record || (options.converges && is_record_obsolete(options.repository))) return true;
+  if (!record || (options.is_ha_store && is_record_obsolete(options.repository))) return true;
   if (std::ranges::count(record->stamps, '-' + source.stamp) != 0) return false;
   if (std::ranges::count(record->stamps, source.stamp) == 0) return true;
   const std::int64_t now_us = unix_time_us();

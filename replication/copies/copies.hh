@@ -73,7 +73,7 @@ struct CopyOptions {
   /// For the HA store: discards the commits that the source does not have, instead of keeping an
   /// earlier copy. A history that has nothing in common with the source, or has records where the
   /// source has a gap, is still kept.
-  bool converges = false;
+  bool is_ha_store = false;
   /// follow() fetches the newest changes, and then older ones until this time is over. If work
   /// remains, it succeeds and check_copy() stays true. 0 means unlimited.
   std::chrono::milliseconds turn{3000};

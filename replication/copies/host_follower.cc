@@ -14,14 +14,15 @@ namespace {
 
 constexpr std::uint64_t kWholeDisk = std::uint64_t{1} << 52;
 
-/// Returns the entries for `host` of the holders other than `self`, the most recent copy first.
+/// Returns the entries for `host` of the history servers other than `self`, the most recent copy
+/// first.
 std::vector<std::pair<Member, CopyEntry>> copies_elsewhere(const CopySurvey& survey,
                                                            const std::string& host,
                                                            const std::string& self) {
   std::vector<std::pair<Member, CopyEntry>> copies;
-  for (const auto& [holder, inventory] : survey.inventories) {
-    if (holder != self && inventory && inventory->contains(host))
-      copies.emplace_back(*find_member(survey.policy.holders, holder), inventory->at(host));
+  for (const auto& [server, inventory] : survey.inventories) {
+    if (server != self && inventory && inventory->contains(host))
+      copies.emplace_back(*find_member(survey.policy.servers, server), inventory->at(host));
   }
   // An unknown age is negative, and sorts last.
   std::ranges::sort(copies, {}, [](const auto& copy) {
@@ -32,7 +33,7 @@ std::vector<std::pair<Member, CopyEntry>> copies_elsewhere(const CopySurvey& sur
 
 /// A host copies its own history only on demand, to obtain those from before its reinstallation.
 bool must_hold(const CopyPlan& plan, const std::string& self, const std::string& host) {
-  return host != self && plan.policy && plan.policy->is_holder(self);
+  return host != self && plan.policy && plan.policy->is_server(self);
 }
 
 }  // namespace
@@ -49,12 +50,12 @@ tl::unexpected<Error> no_space_error(const std::string& machine, const CopySpace
 Result<void> HostFollower::run_round(const CopyPlan& plan,
                                      std::optional<Clock::time_point> used_at) {
   has_more_ = false;
-  const bool is_holder = must_hold(plan, context_.name, host_);
+  const bool is_server = must_hold(plan, context_.name, host_);
   const Clock::duration unused = Clock::now() - used_at.value_or(started_at_);
   const bool is_in_use = used_at && unused < kInUseFor;
   VXS_TRY(apply_deletions(plan));
   VXS_TRY(delete_unused(plan, unused));
-  if (!is_holder && !is_in_use && !has_directory()) return {};
+  if (!is_server && !is_in_use && !has_directory()) return {};
 
   Result<void> result = follow_host(plan);
   if (!result && plan.policy && sharing_ != Sharing::kOptedOut) {
@@ -62,7 +63,7 @@ Result<void> HostFollower::run_round(const CopyPlan& plan,
     if (is_in_use && !has_directory() && unused < kCopyPollInterval) {
       fresh = survey_copies(*plan.policy, context_.open, stop_, {host_});
     }
-    const Result<void> fetched = follow_holders(plan, fresh ? *fresh : plan.survey);
+    const Result<void> fetched = follow_servers(plan, fresh ? *fresh : plan.survey);
     if (!fetched && result.error().kind != Error::Kind::kRejected && entry().seq == 0)
       result = fetched;
   }
@@ -102,7 +103,7 @@ Result<void> HostFollower::apply_deletions(const CopyPlan& plan) {
   generation_ = std::max(generation_, saved);
   if (plan.policy && plan.policy->generations.contains(host_))
     VXS_TRY(delete_older_than(plan.policy->generations.at(host_)));
-  for (const auto& [holder, copy] : copies_elsewhere(plan.survey, host_, context_.name))
+  for (const auto& [server, copy] : copies_elsewhere(plan.survey, host_, context_.name))
     VXS_TRY(delete_older_than(copy.generation));
   return {};
 }
@@ -118,8 +119,8 @@ Result<void> HostFollower::delete_older_than(CopyGeneration generation) {
 
 Result<void> HostFollower::delete_unused(const CopyPlan& plan, Clock::duration unused) {
   if (unused < kKeptFor || !plan.policy || must_hold(plan, context_.name, host_)) return {};
-  // This may be a former holder, with the last copy of a dead host.
-  for (const auto& [holder, copy] : copies_elsewhere(plan.survey, host_, context_.name)) {
+  // This may be a former history server, with the last copy of a dead host.
+  for (const auto& [server, copy] : copies_elsewhere(plan.survey, host_, context_.name)) {
     if (copy.is_complete && copy.earlier >= entry().earlier &&
         (!copy.is_stale || copy.seq >= entry().seq))
       return delete_copy(repository_);
@@ -129,7 +130,7 @@ Result<void> HostFollower::delete_unused(const CopyPlan& plan, Clock::duration u
 
 Result<void> HostFollower::follow_host(const CopyPlan& plan) {
   if (!plan.policy) return tl::unexpected(plan.policy.error());
-  if (plan.policy->holders.empty()) return no_holders_error();
+  if (plan.policy->servers.empty()) return no_servers_error();
   if (!plan.policy->members.contains(host_))
     return not_found(host_ + " is not a member of the pool", "see 'vxs pool copies'");
   const Member& member = *find_member(plan.policy->machines, host_);
@@ -138,7 +139,7 @@ Result<void> HostFollower::follow_host(const CopyPlan& plan) {
                   .and_then(parse_offer));
   sharing_ = offer.sharing;
   if (sharing_ == Sharing::kOptedOut) {
-    // The new generation reaches the holders that are away, even if the host dies first.
+    // The new generation reaches the history servers that are away, even if the host dies first.
     if (must_hold(plan, context_.name, host_) && (has_directory() || generation_ == 0))
       VXS_TRY(delete_older_than(generation_ + 1));
     VXS_TRY(delete_copy(repository_));
@@ -153,27 +154,27 @@ Result<void> HostFollower::follow_host(const CopyPlan& plan) {
   return {};
 }
 
-/// Only the holders have the histories from before a reinstallation.
+/// Only the history servers have the histories from before a reinstallation.
 void HostFollower::fetch_earlier(const CopyPlan& plan) {
-  for (auto& [holder, copy] : copies_elsewhere(plan.survey, host_, context_.name)) {
+  for (auto& [server, copy] : copies_elsewhere(plan.survey, host_, context_.name)) {
     if (has_more_ || copy.earlier == 0 || copy.generation != generation_ ||
-        earlier_seen_[holder.name] == copy.earlier)
+        earlier_seen_[server.name] == copy.earlier)
       continue;
     copy.advance(Clock::now() - plan.survey.started_at);
-    if (fetch(plan, holder, copy.offer.state) && !has_more_)
-      earlier_seen_[holder.name] = copy.earlier;
+    if (fetch(plan, server, copy.offer.state) && !has_more_)
+      earlier_seen_[server.name] = copy.earlier;
   }
 }
 
-Result<void> HostFollower::follow_holders(const CopyPlan& plan, const CopySurvey& survey) {
+Result<void> HostFollower::follow_servers(const CopyPlan& plan, const CopySurvey& survey) {
   Result<void> result;
   // An older copy may still have a deletion or an epoch that the others lack.
-  for (auto& [holder, copy] : copies_elsewhere(survey, host_, context_.name)) {
+  for (auto& [server, copy] : copies_elsewhere(survey, host_, context_.name)) {
     VXS_TRY(delete_older_than(copy.generation));
-    if (!copy.exists() || copy.generation != generation_ || !plan.policy->is_holder(holder.name))
+    if (!copy.exists() || copy.generation != generation_ || !plan.policy->is_server(server.name))
       continue;
     copy.advance(Clock::now() - survey.started_at);
-    if (auto fetched = fetch(plan, holder, copy.offer.state); !fetched) result = std::move(fetched);
+    if (auto fetched = fetch(plan, server, copy.offer.state); !fetched) result = std::move(fetched);
   }
   return result;
 }

@@ -60,7 +60,7 @@ class HostFollower {
   [[nodiscard]] Result<void> delete_older_than(CopyGeneration generation);
   [[nodiscard]] Result<void> delete_unused(const CopyPlan& plan, Clock::duration unused);
   [[nodiscard]] Result<void> follow_host(const CopyPlan& plan);
-  [[nodiscard]] Result<void> follow_holders(const CopyPlan& plan, const CopySurvey& survey);
+  [[nodiscard]] Result<void> follow_servers(const CopyPlan& plan, const CopySurvey& survey);
   [[nodiscard]] Result<void> fetch(const CopyPlan& plan, const Member& peer,
                                    const SourceState& state);
   void fetch_earlier(const CopyPlan& plan);
@@ -74,7 +74,7 @@ class HostFollower {
   Sharing sharing_ = Sharing::kShared;
   CopyGeneration generation_ = 0;
   bool has_more_ = false, was_following_ = false;
-  std::map<std::string, std::size_t> earlier_seen_;  ///< CopyEntry::earlier of each holder
+  std::map<std::string, std::size_t> earlier_seen_;  ///< CopyEntry::earlier of each history server
   Clock::time_point next_maintenance_{};
   struct Failure {
     Error error;

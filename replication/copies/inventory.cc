@@ -83,14 +83,14 @@ CopySurvey survey_copies(CopyPolicy policy, const OpenHistory& open, const std::
                          const std::set<std::string>& skipped) {
   CopySurvey survey{.policy = std::move(policy), .started_at = std::chrono::steady_clock::now()};
   std::map<std::string, std::future<Result<std::string>>> replies;
-  for (const Member& holder : survey.policy.holders) {
-    if (skipped.contains(holder.name)) continue;
-    replies[holder.name] = std::async([&open, &stop, holder] {
-      return read_text_reply(open(holder, std::string(kListRequest), stop));
+  for (const Member& server : survey.policy.servers) {
+    if (skipped.contains(server.name)) continue;
+    replies[server.name] = std::async([&open, &stop, server] {
+      return read_text_reply(open(server, std::string(kListRequest), stop));
     });
   }
-  for (auto& [holder, reply] : replies)
-    survey.inventories.emplace(holder, reply.get().and_then(parse_inventory));
+  for (auto& [server, reply] : replies)
+    survey.inventories.emplace(server, reply.get().and_then(parse_inventory));
   return survey;
 }
 

@@ -59,11 +59,11 @@ using Inventory = std::map<std::string, CopyEntry>;  ///< by host
 /// The copies in the pool. They are not listed in etcd, because their ages change constantly.
 struct CopySurvey {
   CopyPolicy policy{};
-  std::map<std::string, Result<Inventory>> inventories{};  ///< by holder
+  std::map<std::string, Result<Inventory>> inventories{};  ///< by history server
   std::chrono::steady_clock::time_point started_at{};
   std::string own_error{};  ///< why this machine's history service does not work
 };
-/// Queries the holders in parallel, except for the `skipped` ones.
+/// Queries the history servers in parallel, except for the `skipped` ones.
 [[nodiscard]] CopySurvey survey_copies(CopyPolicy policy, const OpenHistory& open,
                                        const std::stop_token& stop,
                                        const std::set<std::string>& skipped = {});

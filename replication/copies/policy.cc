@@ -11,7 +11,7 @@
 namespace vxs::replication {
 namespace {
 
-constexpr const char* kHoldersKey = "/vxs/pool/holders";
+constexpr const char* kServersKey = "/vxs/pool/holders";
 constexpr const char* kGenerationKeyPrefix = "/vxs/pool/deleted/";
 
 /// The history service uses the port after that of the HA store.
@@ -34,7 +34,7 @@ Result<CopyPolicy> read_copy_policy(Etcd& etcd) {
   for (const KeyValue& key : page.keys) {
     if (std::string_view host = key.key; consume_prefix(host, kGenerationKeyPrefix)) {
       policy.generations.emplace(host, parse_integer<CopyGeneration>(trim(key.value)).value_or(0));
-    } else if (key.key == kHoldersKey) {
+    } else if (key.key == kServersKey) {
       FieldReader fields(trim(key.value));
       selects_etcd = fields.number<int>("etcd") == 1;
       names = fields.list("names");
@@ -46,20 +46,20 @@ Result<CopyPolicy> read_copy_policy(Etcd& etcd) {
     if (!machine.is_witness) policy.members.insert(machine.name);
     if (machine.runs_etcd) policy.etcd_machines.insert(machine.name);
     if (names.contains(machine.name) || (selects_etcd && machine.runs_etcd))
-      policy.holders.push_back(policy.machines.back());
+      policy.servers.push_back(policy.machines.back());
   }
   return policy;
 }
 
-Transaction::Put select_holders(const std::vector<std::string>& names) {
-  return {kHoldersKey, fmt::format("etcd={:d} names={}", names.empty(), fmt::join(names, ","))};
+Transaction::Put select_servers(const std::vector<std::string>& names) {
+  return {kServersKey, fmt::format("etcd={:d} names={}", names.empty(), fmt::join(names, ","))};
 }
 
 Transaction::Put set_generation(const std::string& host, CopyGeneration generation) {
   return {kGenerationKeyPrefix + host, std::to_string(generation)};
 }
 
-tl::unexpected<Error> no_holders_error() {
+tl::unexpected<Error> no_servers_error() {
   return rejected("the pool keeps no copies of its hosts' histories",
                   "run 'vxs pool copies --enable' on a machine that runs etcd");
 }

@@ -1,4 +1,4 @@
-// The keys that select the *holders*, which keep copies of the members' histories. Only an
+// The keys that select the *history servers*, which keep copies of the members' histories. Only an
 // administrator writes them, with `vxs pool copies`:
 //
 //     /vxs/pool/holders          etcd=1 names=
@@ -24,12 +24,12 @@ struct CopyPolicy {
   std::vector<Member> machines{};
   std::set<std::string> members{};
   std::set<std::string> etcd_machines{};
-  std::vector<Member> holders{};  ///< If there are none, no host shares its history.
-  bool is_enabled = false;        ///< Holders were selected, but may have been removed since.
+  std::vector<Member> servers{};  ///< If there are none, no host shares its history.
+  bool is_enabled = false;  ///< History servers were selected, but may have been removed since.
   std::map<std::string, CopyGeneration> generations{};
 
-  [[nodiscard]] bool is_holder(const std::string& name) const {
-    return find_member(holders, name) != nullptr;
+  [[nodiscard]] bool is_server(const std::string& name) const {
+    return find_member(servers, name) != nullptr;
   }
   [[nodiscard]] bool is_witness(const std::string& name) const {
     return find_member(machines, name) != nullptr && !members.contains(name);
@@ -39,8 +39,8 @@ struct CopyPolicy {
 /// Fails only if etcd does.
 [[nodiscard]] Result<CopyPolicy> read_copy_policy(Etcd& etcd);
 /// Without names, selects whichever machines run etcd.
-[[nodiscard]] Transaction::Put select_holders(const std::vector<std::string>& names);
+[[nodiscard]] Transaction::Put select_servers(const std::vector<std::string>& names);
 [[nodiscard]] Transaction::Put set_generation(const std::string& host, CopyGeneration generation);
-[[nodiscard]] tl::unexpected<Error> no_holders_error();
+[[nodiscard]] tl::unexpected<Error> no_servers_error();
 
 }  // namespace vxs::replication

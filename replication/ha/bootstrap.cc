@@ -31,7 +31,7 @@ Action Bootstrap::step(Time now) {
 void Bootstrap::on_read(Time sent_at, Time now, const Result<Page>& page) {
   auto& poller = std::get<KeyPoller>(phase_);
   if (!page) return poller.record_failure();
-  auto result = poller.update(sent_at, now, *page, /*expects_mirror=*/false);
+  auto result = poller.update(sent_at, now, *page, /*expects_agent=*/false);
   if (result) result = try_to_acquire(poller);
   if (!result) interrupt(Fail{result.error().text()});
 }

@@ -65,10 +65,10 @@ class Sharer final : public HistorySharer {
     // 3. Report before acting, so that etcd has every rule that step 4 confirms.
     if (!publish()) return kSharingInterval;
     // 4. Act, and report the result.
-    is_hurried_ = false;
+    poll_interval_ = kSharingInterval;
     view_.is_leader ? lead() : stand_by();
     (void)publish();
-    return is_hurried_ ? kShortSharingInterval : kSharingInterval;
+    return poll_interval_;
   }
 
   [[nodiscard]] bool should_yield() const override {
@@ -250,7 +250,7 @@ class Sharer final : public HistorySharer {
       return rejected(view_.leader + " has not completed a redaction");
     const bool is_complete = VXS_TRY(fetch(*member, leader));
     if (is_complete) own_.commands = leader.commands;
-    is_hurried_ = !is_complete;
+    if (!is_complete) poll_interval_ = kShortSharingInterval;
     return is_complete;
   }
 
@@ -270,7 +270,7 @@ class Sharer final : public HistorySharer {
     client::HistoryGrant& grant = daemon_.grant;
     // 2. Pause the history while a better copy is fetched or a redaction is applied.
     grant.may_write = prepare_repository(notice) && !stop().stop_requested();
-    is_hurried_ = !grant.may_write;
+    if (!grant.may_write) poll_interval_ = kShortSharingInterval;
     // 3. Offer the history to the standbys, but only while it is the one that survives.
     if (grant.may_write) {
       copy_.set_written(notice.seq, view_.seq, view_.leased_at);
@@ -376,20 +376,23 @@ class Sharer final : public HistorySharer {
       const HistoryReport& report = peer.second;
       return report.term == view_.term && report.error.empty() && report.commands < own_.commands;
     };
-    is_hurried_ = now() - daemon_.command_at < kCommandCopyTimeout &&
-                  std::ranges::any_of(peers(), is_awaited);
-    if (!is_hurried_) daemon_.grant.command = notice.command;
+    if (now() - daemon_.command_at < kCommandCopyTimeout &&
+        std::ranges::any_of(peers(), is_awaited)) {
+      poll_interval_ = kShortSharingInterval;
+    } else {
+      daemon_.grant.command = notice.command;
+    }
   }
 
   /// Selects the records that the journal keeps.
   void list_copies(client::HistoryGrant& grant) {
     const auto is_within = [this](Seq seq, Seq limit) { return seq + limit >= view_.seq; };
     grant.copies.clear();
-    grant.has_unknown_copy = !grant.may_write || !has_caught_up();
+    grant.keeps_whole_journal = !grant.may_write || !has_caught_up();
     // A member without a report may yet start, and bring the records of our gap.
     if (peers().size() + 1 < view_.members.size() && own_.last_missing != 0 &&
         is_within(own_.last_missing, kMaxRecordsForCopy))
-      grant.has_unknown_copy = true;
+      grant.keeps_whole_journal = true;
     for (const auto& [member, report] : peers()) {
       const bool is_active = now() - advanced_at_[member.name] < kHaCopyIdleAfter ||
                              (report.seq != 0 && report.last_missing < own_.last_missing);
@@ -397,7 +400,7 @@ class Sharer final : public HistorySharer {
       grant.copies.insert(report.seq);
       // A standby can lead without a gap only if the journal continues its copy. Stop trimming
       // the journal until this copy has reached the journal's first record.
-      if (is_active && report.seq < daemon_.notice->journal_start) grant.has_unknown_copy = true;
+      if (is_active && report.seq < daemon_.notice->journal_start) grant.keeps_whole_journal = true;
     }
   }
 
@@ -416,7 +419,7 @@ class Sharer final : public HistorySharer {
   DaemonState daemon_;
   Time followed_at_ = now(), maintained_at_ = now(), next_maintenance_{};
   std::set<std::string> failing_actions_;
-  bool is_hurried_ = false;
+  Time poll_interval_{};
 };
 
 }  // namespace

@@ -22,7 +22,7 @@ Action Leader::act(Standby& standby, Time now) {
 
 void Leader::evaluate_key(Standby& standby, Time sent_at, Time now, const Page& page) {
   KeyPoller& poller = standby.poller;
-  if (auto updated = poller.update(sent_at, now, page, /*expects_mirror=*/false); !updated) {
+  if (auto updated = poller.update(sent_at, now, page, /*expects_agent=*/false); !updated) {
     obstacle_ = updated.error().text();
     return;
   }

@@ -1,4 +1,4 @@
-// Checks that the holders have current copies of the hosts' histories.
+// Checks that the history servers have current copies of the hosts' histories.
 #pragma once
 
 #include <vector>

@@ -211,7 +211,7 @@ std::vector<PoolStore> check_hosts(const PoolContents& pool, ChangeTracker& trac
       status.add_failed_check(store.name, store.error,
                               "Check that all hosts run the same version.");
     }
-    if (!store.leader || !is_mirror(store.leader->state)) continue;
+    if (!store.leader || !is_agent(store.leader->state)) continue;
     if (!check_heartbeat(pool, store, *store.leader, tracker, status)) continue;
     live.emplace_back(store).read_at = parse_timestamp(store.leader->time).value_or(0);
     if (find_member(pool.members, store.name) != nullptr) {

@@ -20,7 +20,7 @@ void check_ha_stores(const PoolContents& pool, ChangeTracker& tracker, client::P
 /// Returns the advice to read the log of the service on `host`.
 [[nodiscard]] std::string service_log_advice(const std::string& host);
 
-/// Returns whether a host whose mirror is silent has sent a recent heartbeat for its locks, with a
+/// Returns whether a host whose agent is silent has sent a recent heartbeat for its locks, with a
 /// problem. It does so after a restore of etcd, until it has joined again.
 [[nodiscard]] bool is_running_apart(const PoolLocks& locks, const PoolStore& host);
 

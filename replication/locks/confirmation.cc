@@ -64,7 +64,8 @@ Result<Confirmation> initial_confirmation(Env& env, const Machine& machine) {
     // 0.4.0 sends its usual heartbeats even in a cluster that it refuses to use.
     record.since = std::numeric_limits<std::int64_t>::max();
   } else {
-    record.is_confirmed = local.epoch_id == local.last_seen.epoch_id;  // synced during this boot
+    record.is_confirmed =
+        local.generation_id == local.last_seen.generation_id;  // synced during this boot
   }
   return record;
 }
@@ -209,15 +210,15 @@ Result<void> join_cluster(const Machine& machine, std::uint64_t cluster) {
 
 Result<void> adopt_restored_cluster(Etcd& etcd, const Machine& machine) {
   LockView view = VXS_TRY(read_lock_view(etcd, machine.host));
-  Epoch epoch = check_epoch(view.epoch, view.observation, {});
-  // An open epoch of this cluster shows that the other machines have completed the restore.
-  if (!epoch.is_open()) {
-    epoch.blocked_by = Epoch::kRestored;
+  LockGeneration generation = check_generation(view.generation, view.observation, {});
+  // An open generation of this cluster shows that the other machines have completed the restore.
+  if (!generation.is_open()) {
+    generation.blocked_by = LockGeneration::kRestored;
     for (const PoolMachine& other : view.machines) {
-      if (other.is_witness && !view.has_voter(other.name)) epoch.lost_hosts.insert(other.name);
+      if (other.is_witness && !view.has_voter(other.name)) generation.lost_hosts.insert(other.name);
     }
   }
-  VXS_TRY(write_epoch(etcd, view, epoch));
+  VXS_TRY(write_generation(etcd, view, generation));
   VXS_TRY(join_cluster(machine, view.observation.cluster.id));
   return record_confirmation(machine, view.observation.cluster.id);
 }
@@ -236,9 +237,9 @@ Result<void> confirm_by_hand(Etcd& etcd, const Machine& machine) {
 }
 
 Result<void> check_restore_is_complete(const LockView& view) {
-  const Epoch epoch = check_epoch(view.epoch, view.observation, {});
-  if (!epoch.is_restoring()) return {};
-  return tl::unexpected(blocked_error(epoch, view.observation.members));
+  const LockGeneration generation = check_generation(view.generation, view.observation, {});
+  if (!generation.is_restoring()) return {};
+  return tl::unexpected(blocked_error(generation, view.observation.members));
 }
 
 Result<Page> ConfirmedEtcd::read(const ReadRequest& query) {

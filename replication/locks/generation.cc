@@ -22,63 +22,66 @@ bool may_be_forced(const ClusterIdentity& before, const ClusterIdentity& after) 
 }
 
 /// Returns the evidence that locks may have been lost, or nullptr.
-const char* find_lock_loss(const Epoch& stored, const Observation& current,
+const char* find_lock_loss(const LockGeneration& stored, const Observation& current,
                            const Observation& last) {
   constexpr const char* kForced = "etcd was reduced to one member, or forced into a new cluster";
   if (stored.number == 0) return "etcd is new or was restored from a backup";
-  if (stored.cluster.id != current.cluster.id) return Epoch::kRestored;
+  if (stored.cluster.id != current.cluster.id) return LockGeneration::kRestored;
   if (may_be_forced(stored.cluster, current.cluster)) return kForced;
-  // A later epoch already accounts for any loss that this host could detect.
-  if (stored.number > last.epoch_number) return nullptr;
-  if (stored.id != last.epoch_id || current.is_behind(last)) return Epoch::kRestored;
+  // A later generation already accounts for any loss that this host could detect.
+  if (stored.number > last.generation_number) return nullptr;
+  if (stored.id != last.generation_id || current.is_behind(last)) return LockGeneration::kRestored;
   return may_be_forced(last.cluster, current.cluster) ? kForced : nullptr;
 }
 
 }  // namespace
 
-std::set<std::string> Epoch::awaited(std::set<std::string> members) const {
+std::set<std::string> LockGeneration::awaited(std::set<std::string> members) const {
   if (is_open()) return {};
   members.insert(lost_hosts.begin(), lost_hosts.end());
   for (const std::string& host : reported) members.erase(host);
   return members;
 }
 
-void Epoch::account_for(const std::string& host, const std::set<std::string>& members) {
+void LockGeneration::account_for(const std::string& host, const std::set<std::string>& members) {
   reported.insert(host);
   if (awaited(members).empty()) *this = {.number = number, .id = id, .cluster = cluster};
 }
 
-std::string format_epoch(const Epoch& epoch) {
+std::string format_generation(const LockGeneration& generation) {
   return fmt::format("number={} id={} cluster={} voters={} lost-hosts={} reported={} blocked-by={}",
-                     epoch.number, epoch.id, epoch.cluster.id, fmt::join(epoch.cluster.voters, ","),
-                     fmt::join(epoch.lost_hosts, ","), fmt::join(epoch.reported, ","),
-                     epoch.blocked_by);
+                     generation.number, generation.id, generation.cluster.id,
+                     fmt::join(generation.cluster.voters, ","),
+                     fmt::join(generation.lost_hosts, ","), fmt::join(generation.reported, ","),
+                     generation.blocked_by);
 }
 
-std::optional<Epoch> parse_epoch(std::string_view value) {
+std::optional<LockGeneration> parse_generation(std::string_view value) {
   FieldReader fields(value, "blocked-by");
-  Epoch epoch{.number = fields.number<std::uint64_t>("number"),
-              .id = fields.word("id"),
-              .cluster = {fields.number<std::uint64_t>("cluster"), fields.list("voters")},
-              .lost_hosts = fields.list("lost-hosts"),
-              .reported = fields.list("reported"),
-              .blocked_by = fields.text()};
+  LockGeneration generation{
+      .number = fields.number<std::uint64_t>("number"),
+      .id = fields.word("id"),
+      .cluster = {fields.number<std::uint64_t>("cluster"), fields.list("voters")},
+      .lost_hosts = fields.list("lost-hosts"),
+      .reported = fields.list("reported"),
+      .blocked_by = fields.text()};
   if (!fields.is_valid()) return std::nullopt;
-  return epoch;
+  return generation;
 }
 
 std::string format_observation(const Observation& observation) {
   return fmt::format("epoch={} id={} cluster={} voters={} revision={} sequence={} members={}",
-                     observation.epoch_number, observation.epoch_id, observation.cluster.id,
-                     fmt::join(observation.cluster.voters, ","), observation.revision,
-                     observation.sequence, fmt::join(observation.members, ","));
+                     observation.generation_number, observation.generation_id,
+                     observation.cluster.id, fmt::join(observation.cluster.voters, ","),
+                     observation.revision, observation.sequence,
+                     fmt::join(observation.members, ","));
 }
 
 std::optional<Observation> parse_observation(std::string_view line) {
   FieldReader fields(line);
   Observation observation{
-      .epoch_number = fields.number<std::uint64_t>("epoch"),
-      .epoch_id = fields.word("id"),
+      .generation_number = fields.number<std::uint64_t>("epoch"),
+      .generation_id = fields.word("id"),
       .cluster = {fields.number<std::uint64_t>("cluster"), fields.list("voters")},
       .revision = fields.number<std::int64_t>("revision"),
       .sequence = fields.number<std::uint64_t>("sequence"),
@@ -87,29 +90,30 @@ std::optional<Observation> parse_observation(std::string_view line) {
   return observation;
 }
 
-bool has_rejoined(const Epoch& stored, const Observation& current, const Observation& last,
+bool has_rejoined(const LockGeneration& stored, const Observation& current, const Observation& last,
                   std::int64_t added_at) {
-  if (last.epoch_number == 0 || current.sequence != 0) return false;
+  if (last.generation_number == 0 || current.sequence != 0) return false;
   if (current.cluster.id == last.cluster.id) return added_at > last.revision;
   // The revisions of two clusters are not comparable, but this one has recovered without the host.
   return stored.is_open() && stored.cluster.id == current.cluster.id;
 }
 
-Epoch check_epoch(const Epoch& stored, const Observation& current, const Observation& last) {
-  Epoch epoch = stored;
-  epoch.cluster = current.cluster;
+LockGeneration check_generation(const LockGeneration& stored, const Observation& current,
+                                const Observation& last) {
+  LockGeneration generation = stored;
+  generation.cluster = current.cluster;
   if (const char* const loss = find_lock_loss(stored, current, last)) {
-    epoch.number = std::max(stored.number, last.epoch_number) + 1;
-    epoch.id = random_lock_id();
-    epoch.reported.clear();
-    if (!epoch.is_restoring()) epoch.blocked_by = loss;
+    generation.number = std::max(stored.number, last.generation_number) + 1;
+    generation.id = random_lock_id();
+    generation.reported.clear();
+    if (!generation.is_restoring()) generation.blocked_by = loss;
   }
-  if (!epoch.is_open() && current.is_behind(last)) {
+  if (!generation.is_open() && current.is_behind(last)) {
     for (const std::string& host : last.members) {
-      if (!current.members.contains(host)) epoch.lost_hosts.insert(host);
+      if (!current.members.contains(host)) generation.lost_hosts.insert(host);
     }
   }
-  return epoch;
+  return generation;
 }
 
 std::string release_advice(const std::set<std::string>& awaited) {
@@ -118,14 +122,14 @@ std::string release_advice(const std::set<std::string>& awaited) {
       fmt::join(awaited, " "));
 }
 
-Error blocked_error(const Epoch& epoch, const std::set<std::string>& members) {
-  const std::set<std::string> hosts = epoch.awaited(members);
+Error blocked_error(const LockGeneration& generation, const std::set<std::string>& members) {
+  const std::set<std::string> hosts = generation.awaited(members);
   if (hosts.empty())
     return {.message = "new disk locks are blocked until the next heartbeat of any host"};
   return {
       .code = EBUSY,
       .message = fmt::format("new disk locks are blocked because {}: waiting for the locks of {}",
-                             epoch.blocked_by, fmt::join(hosts, ", ")),
+                             generation.blocked_by, fmt::join(hosts, ", ")),
       .hint =
           "start vxenstored-replicate.service there. After a restore, repeat 'vxs pool add NAME "
           "ADDRESS' and 'vxs pool join' for a machine that is running. " +

@@ -87,7 +87,8 @@ Result<void> check_override(const LocalLocks& local, const Attachment& attachmen
 /// Keeps the later observation, because several processes may finish out of order.
 void remember_observation(LocalLocks& local, const Observation& seen) {
   const Observation& last = local.last_seen;
-  if (std::tie(seen.epoch_number, seen.revision) > std::tie(last.epoch_number, last.revision)) {
+  if (std::tie(seen.generation_number, seen.revision) >
+      std::tie(last.generation_number, last.revision)) {
     local.last_seen = seen;
   }
 }
@@ -98,8 +99,8 @@ bool is_from_earlier_boot(const Holder& holder, const Machine& machine, const Lo
 }
 
 bool must_report(const Machine& machine, const LockView& view) {
-  return !view.epoch.is_open() &&
-         view.epoch.awaited(view.observation.members).contains(machine.host);
+  return !view.generation.is_open() &&
+         view.generation.awaited(view.observation.members).contains(machine.host);
 }
 
 /// Marks this machine's saved holders and removes its obsolete ones. Without `view`, the holders of
@@ -257,15 +258,15 @@ Result<void> HostLocks::try_grant(const Attachment& attachment, const std::strin
     holders.push_back(std::move(claim));
     return {};
   };
-  VXS_TRY(update_lock(etcd_, attachment.disk, {view.epoch_guard}, add_claim));
+  VXS_TRY(update_lock(etcd_, attachment.disk, {view.generation_guard}, add_claim));
 
   // The commit may have reached another cluster than the first check did. Also, a sync does not
   // report a pending lock, so the grant is void once this host has started to report to a new
-  // epoch.
+  // generation.
   const LockView after = VXS_TRY(checked_view());
   Result<void> outcome;
   VXS_TRY(update_local_locks(machine_, [&](LocalLocks& local) {
-    if (after.epoch.id != view.epoch.id || local.epoch_id != view.epoch.id) {
+    if (after.generation.id != view.generation.id || local.generation_id != view.generation.id) {
       outcome = io_error("etcd was restored during the request");
     } else if (start_writing(local, id, LocalLock::State::kLocked)) {
       remember_observation(local, after.observation);
@@ -312,23 +313,24 @@ Result<LockView> HostLocks::checked_view() {
     watches_.clear();
     return view;
   }
-  // An epoch would not wait for this host's locks.
+  // A generation would not wait for this host's locks.
   if (!view->observation.members.contains(machine_.host))
     return rejected(not_a_member(machine_.host));
   VXS_TRY(check_confirmed(etcd_, machine_, view->observation.cluster.id));
-  if (has_rejoined(view->epoch, view->observation, local.last_seen, view->added_at)) {
+  if (has_rejoined(view->generation, view->observation, local.last_seen, view->added_at)) {
     VXS_TRY(update_local_locks(machine_, [&local](LocalLocks& record) {
       if (record.last_seen == local.last_seen) record.last_seen = {};
     }));
     local.last_seen = {};
     scan_.reset();
   }
-  Epoch epoch = check_epoch(view->epoch, view->observation, local.last_seen);
+  LockGeneration generation =
+      check_generation(view->generation, view->observation, local.last_seen);
   // A witness has no locks to report, so it only needs to join.
-  std::erase_if(epoch.lost_hosts, [&view](const std::string& name) {
+  std::erase_if(generation.lost_hosts, [&view](const std::string& name) {
     return view->has_witness(name) && view->has_voter(name);
   });
-  VXS_TRY(write_epoch(etcd_, *view, epoch));
+  VXS_TRY(write_generation(etcd_, *view, generation));
   return view;
 }
 
@@ -337,16 +339,16 @@ Result<LockView> HostLocks::check_ready() {
   const LocalLocks local = VXS_TRY(update_local_locks(machine_));
   const bool is_only_boot =
       view.reports.size() == 1 && view.reports.front().boot_id == machine_.boot_id;
-  if (!view.epoch.is_open() || local.epoch_id != view.epoch.id || !is_only_boot ||
+  if (!view.generation.is_open() || local.generation_id != view.generation.id || !is_only_boot ||
       local.releases != view.releases) {
     // The host's service normally does this, but a start must not depend on it.
     VXS_TRY(sync({}));
     view = VXS_TRY(checked_view());
-    // Another host may have brought back a release, and opened the epoch, since that sync.
-    if (view.epoch.is_open() && local.releases != view.releases) VXS_TRY(sync({}));
+    // Another host may have brought back a release, and opened the generation, since that sync.
+    if (view.generation.is_open() && local.releases != view.releases) VXS_TRY(sync({}));
   }
-  if (!view.epoch.is_open())
-    return tl::unexpected(blocked_error(view.epoch, view.observation.members));
+  if (!view.generation.is_open())
+    return tl::unexpected(blocked_error(view.generation, view.observation.members));
   return view;
 }
 
@@ -386,24 +388,24 @@ Result<LockSyncResult> HostLocks::try_sync() {
   LockSyncResult result;
   VXS_TRY(watch_other_boots(view, result));
   const LocalLocks local = VXS_TRY(update_local_locks(
-      machine_, [&view](LocalLocks& record) { record.epoch_id = view.epoch.id; }));
+      machine_, [&view](LocalLocks& record) { record.generation_id = view.generation.id; }));
   VXS_TRY(publish_releases(etcd_, view, local.releases));
   for (const ForcedRelease& release : view.releases) {
     if (release.host != machine_.host || local.releases.contains(release)) continue;
     scan_.reset();
     // Otherwise, the locks in etcd show the effect of the release.
-    if (release.epoch_id != view.epoch.id || must_report(machine_, view))
+    if (release.generation_id != view.generation.id || must_report(machine_, view))
       VXS_TRY(repeat_release(release, view));
   }
-  if (!scan_ || scan_->epoch_id != view.epoch.id || scan_->version != local.version ||
+  if (!scan_ || scan_->generation_id != view.generation.id || scan_->version != local.version ||
       !scan_->problems.empty() ||
       std::chrono::steady_clock::now() - scan_->time >= interval_ * kIntervalsPerScan) {
     scan_ = VXS_TRY(scan(view));
   }
   result.problems.insert(result.problems.end(), scan_->problems.begin(), scan_->problems.end());
-  Epoch epoch = view.epoch;
-  epoch.account_for(machine_.host, view.observation.members);
-  VXS_TRY(write_epoch(etcd_, view, epoch));
+  LockGeneration generation = view.generation;
+  generation.account_for(machine_.host, view.observation.members);
+  VXS_TRY(write_generation(etcd_, view, generation));
 
   view.observation.sequence = std::max(view.observation.sequence, local.last_seen.sequence) + 1;
   VXS_TRY(send_heartbeat(view, local.warning, true));
@@ -457,7 +459,7 @@ Result<void> HostLocks::repeat_release(const ForcedRelease& release, const LockV
   const LockTable table = VXS_TRY(read_lock_table(etcd_));
   for (const auto& [disk, holders] : table) {
     if (holders && release.covers(disk) && std::ranges::any_of(*holders, is_ended))
-      VXS_TRY(update_lock(etcd_, disk, {view.epoch_guard}, remove));
+      VXS_TRY(update_lock(etcd_, disk, {view.generation_guard}, remove));
   }
   return {};
 }
@@ -465,7 +467,7 @@ Result<void> HostLocks::repeat_release(const ForcedRelease& release, const LockV
 Result<HostLocks::Scan> HostLocks::scan(const LockView& view) {
   const LockTable table = VXS_TRY(read_lock_table(etcd_));
   const LocalLocks local = VXS_TRY(update_local_locks(machine_));
-  Scan result{view.epoch.id, local.version, {}, std::chrono::steady_clock::now()};
+  Scan result{view.generation.id, local.version, {}, std::chrono::steady_clock::now()};
   for (const std::string& disk : disks_to_sync(table, machine_, local, view)) {
     if (const auto entry = table.find(disk); entry != table.end() && !entry->second) {
       result.problems.push_back(malformed_lock(disk).text());
@@ -473,10 +475,10 @@ Result<HostLocks::Scan> HostLocks::scan(const LockView& view) {
     }
     const Holders holders = VXS_TRY(sync_disk(disk, view));
     // Until every host has reported, the other holder may be an obsolete one from the backup.
-    if (has_two_writers(holders) && view.epoch.is_open())
+    if (has_two_writers(holders) && view.generation.is_open())
       result.problems.push_back(describe_two_writers(disk, holders));
   }
-  if (!view.epoch.is_open()) result.epoch_id.clear();  // so the next sync scans again
+  if (!view.generation.is_open()) result.generation_id.clear();  // so the next sync scans again
   return result;
 }
 
@@ -490,7 +492,7 @@ Result<Holders> HostLocks::sync_disk(const std::string& disk, const LockView& vi
   const bool reinstates_saved =
       view.observation.is_behind(before.last_seen) && !was_removed && must_report(machine_, view);
   Holders result;
-  VXS_TRY(update_lock(etcd_, disk, {view.epoch_guard}, [&](Holders& holders) -> Result<void> {
+  VXS_TRY(update_lock(etcd_, disk, {view.generation_guard}, [&](Holders& holders) -> Result<void> {
     const LocalLocks local = VXS_TRY(update_local_locks(machine_));
     tidy_holders(holders, machine_, local, &view);
     for (const LocalLock& lock : local.locks) {
@@ -537,7 +539,8 @@ Result<void> HostLocks::send_heartbeat(LockView& view, const std::string& error,
   // The second guard keeps a delayed commit from lowering the sequence, as a restore would.
   const LockReport* const previous = view.find_report(report.boot_id);
   const Transaction transaction{
-      .guards = {view.epoch_guard, {report.key(), previous == nullptr ? 0 : previous->revision}},
+      .guards = {view.generation_guard,
+                 {report.key(), previous == nullptr ? 0 : previous->revision}},
       .puts = {{report.key(), report.value()}}};
   view.observation.revision = VXS_TRY(commit_or_fail(etcd_, transaction));
   return {};

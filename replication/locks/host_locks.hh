@@ -54,7 +54,7 @@ class HostLocks {
   /// holds for the same domain, is reused without contacting etcd.
   ///
   /// Errors: kRejected with a message such as "in use by web1 on host-a since 11:40"; kIo if etcd
-  /// is unavailable or the epoch is blocked; kDamaged.
+  /// is unavailable or the generation is blocked; kDamaged.
   [[nodiscard]] Result<LocalLock::State> attach(const Attachment& attachment,
                                                 std::chrono::milliseconds timeout);
 
@@ -63,9 +63,9 @@ class HostLocks {
   [[nodiscard]] Result<void> detach(const Detachment& detachment,
                                     std::chrono::milliseconds timeout);
 
-  /// Makes this machine's holders in etcd match its local record, reports to a blocked epoch, and
-  /// sends a heartbeat. Call it on the same object once per interval: it releases the locks of an
-  /// earlier boot only after several calls have found no heartbeat from that boot.
+  /// Makes this machine's holders in etcd match its local record, reports to a blocked generation,
+  /// and sends a heartbeat. Call it on the same object once per interval: it releases the locks of
+  /// an earlier boot only after several calls have found no heartbeat from that boot.
   [[nodiscard]] Result<LockSyncResult> sync(std::chrono::milliseconds timeout);
 
   /// Replaces sync() on a witness, whose heartbeats only confirm the cluster for other machines.
@@ -78,14 +78,14 @@ class HostLocks {
   /// Makes one attempt to confirm that this host can be granted new locks. Fails like attach().
   [[nodiscard]] Result<LockView> check_ready();
 
-  /// Makes one attempt to read this host's view. Starts a new epoch if etcd may have lost locks.
-  /// Fails unless the cluster is confirmed.
+  /// Makes one attempt to read this host's view. Starts a new generation if etcd may have lost
+  /// locks. Fails unless the cluster is confirmed.
   [[nodiscard]] Result<LockView> checked_view();
 
  private:
   /// The latest complete comparison of the local record with etcd.
   struct Scan {
-    std::string epoch_id;
+    std::string generation_id;
     std::uint64_t version = 0;  ///< of the local record
     std::vector<std::string> problems;
     std::chrono::steady_clock::time_point time;

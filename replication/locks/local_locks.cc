@@ -29,7 +29,7 @@ struct LockFile {
 std::string format_lock_file(const LocalLocks& local, const std::string& owner) {
   std::string text =
       fmt::format("prefix={} version={} epoch={} boots={} owner={}\n", local.id_prefix,
-                  local.version, local.epoch_id, fmt::join(local.boots, ","), owner);
+                  local.version, local.generation_id, fmt::join(local.boots, ","), owner);
   for (const LocalLock& lock : local.locks) {
     text += fmt::format("disk={} lock={} domid={} devices={} kept-until={} {}\n", lock.disk,
                         static_cast<char>(lock.state), lock.domid, fmt::join(lock.devices, ","),
@@ -61,7 +61,7 @@ std::optional<LockFile> parse_lock_file(std::string_view rest) {
   FieldReader header(consume_until(rest, '\n'), "owner");
   file.owner = header.text();
   file.record.id_prefix = header.word("prefix");
-  file.record.epoch_id = header.word("epoch");
+  file.record.generation_id = header.word("epoch");
   file.record.version = header.number<std::uint64_t>("version");
   file.record.boots = header.list("boots");
   if (!header.is_valid()) return std::nullopt;
@@ -135,7 +135,7 @@ void erase_unused(LocalLocks& local) {
 LocalLocks new_lock_record(const Machine& machine, const LockFile& saved) {
   LocalLocks local = saved.owner == machine.hardware_id ? saved.record : LocalLocks();
   local.id_prefix = random_lock_id();
-  local.epoch_id = "none";
+  local.generation_id = "none";
   local.boots.insert(machine.boot_id);
   return local;
 }

@@ -77,20 +77,20 @@ bool LockView::has_witness(const std::string& name) const {
 }
 
 Result<LockView> read_lock_view(Etcd& etcd, const std::string& host) {
-  const std::array requests{ReadRequest{.from = kEpochKey}, machines_request(),
+  const std::array requests{ReadRequest{.from = kGenerationKey}, machines_request(),
                             lock_reports_request(host), ReadRequest{.from = kReleasesKey}};
   const std::vector<Page> pages = VXS_TRY(etcd.read_batch(requests));
   const EtcdMembership cluster = VXS_TRY(etcd.membership());
   if (cluster.cluster != pages.at(0).cluster) return io_error(kClusterChanged);
   LockView view;
   view.machines = parse_machines(pages.at(1));
-  view.epoch_guard = guard_unchanged(kEpochKey, pages.at(0));
-  view.epoch = parse_epoch(view.epoch_guard.value).value_or(Epoch{});
+  view.generation_guard = guard_unchanged(kGenerationKey, pages.at(0));
+  view.generation = parse_generation(view.generation_guard.value).value_or(LockGeneration{});
   view.releases_guard = guard_unchanged(kReleasesKey, pages.at(3));
   view.releases = parse_releases(view.releases_guard.value);
   Observation& observation = view.observation;
-  observation.epoch_number = view.epoch.number;
-  observation.epoch_id = view.epoch.id;
+  observation.generation_number = view.generation.number;
+  observation.generation_id = view.generation.id;
   observation.revision = pages.at(0).revision;
   observation.cluster.id = cluster.cluster;
   for (const EtcdMember& member : cluster.members) {
@@ -111,15 +111,16 @@ Result<LockView> read_lock_view(Etcd& etcd, const std::string& host) {
   return view;
 }
 
-Result<void> write_epoch(Etcd& etcd, LockView& view, const Epoch& epoch) {
-  if (epoch == view.epoch) return {};
-  const std::string value = format_epoch(epoch);
-  const Transaction transaction{.guards = {view.epoch_guard}, .puts = {{kEpochKey, value}}};
-  view.epoch_guard.revision = VXS_TRY(commit_or_fail(etcd, transaction));
-  view.epoch_guard.value = value;
-  view.epoch = epoch;
-  view.observation.epoch_number = epoch.number;
-  view.observation.epoch_id = epoch.id;
+Result<void> write_generation(Etcd& etcd, LockView& view, const LockGeneration& generation) {
+  if (generation == view.generation) return {};
+  const std::string value = format_generation(generation);
+  const Transaction transaction{.guards = {view.generation_guard},
+                                .puts = {{kGenerationKey, value}}};
+  view.generation_guard.revision = VXS_TRY(commit_or_fail(etcd, transaction));
+  view.generation_guard.value = value;
+  view.generation = generation;
+  view.observation.generation_number = generation.number;
+  view.observation.generation_id = generation.id;
   return {};
 }
 
@@ -167,13 +168,14 @@ Result<PoolLocks> read_pool_locks(Etcd& etcd) {
   PoolLocks locks;
   locks.table = VXS_TRY(read_lock_table(etcd));
   locks.reports = std::move(view.reports);
-  const bool is_unused = view.epoch.number == 0 && locks.table.empty() && locks.reports.empty();
-  const Epoch epoch = check_epoch(view.epoch, view.observation, {});
-  if (!epoch.is_open() && !is_unused) {
-    locks.blocked = blocked_error(epoch, view.observation.members).text();
-    locks.awaited = epoch.awaited(view.observation.members);
+  const bool is_unused =
+      view.generation.number == 0 && locks.table.empty() && locks.reports.empty();
+  const LockGeneration generation = check_generation(view.generation, view.observation, {});
+  if (!generation.is_open() && !is_unused) {
+    locks.blocked = blocked_error(generation, view.observation.members).text();
+    locks.awaited = generation.awaited(view.observation.members);
   }
-  locks.is_restoring = epoch.is_restoring();
+  locks.is_restoring = generation.is_restoring();
   locks.cluster = view.observation.cluster.id;
   return locks;
 }

@@ -23,8 +23,8 @@ namespace vxs::replication {
 
 /// The key of a lock is this prefix and the disk's identity.
 inline constexpr const char* kLockPrefix = "/vxs/lock/disk/";
-/// Deleting this key starts a new epoch.
-inline constexpr const char* kEpochKey = "/vxs/lock/epoch";
+/// Deleting this key starts a new generation.
+inline constexpr const char* kGenerationKey = "/vxs/lock/epoch";
 inline constexpr const char* kClusterChanged = "the etcd cluster changed during the request";
 
 /// The holders of each disk, by identity; nullopt if the value is malformed.
@@ -41,8 +41,8 @@ using LockTable = std::map<std::string, std::optional<Holders>>;
 
 /// The state of the locking protocol, apart from the locks.
 struct LockView {
-  Epoch epoch;
-  Guard epoch_guard;  ///< holds until the epoch's key changes
+  LockGeneration generation;
+  Guard generation_guard;  ///< holds until the generation's key changes
   std::vector<LockReport> reports;
   Observation observation;
   std::int64_t added_at = 0;  ///< the revision of the host's member key
@@ -58,8 +58,9 @@ struct LockView {
 };
 /// Reads the view with the reports of `host`, or of all hosts if `host` is empty.
 [[nodiscard]] Result<LockView> read_lock_view(Etcd& etcd, const std::string& host);
-/// Replaces the epoch in etcd and in `view`, unless it is equal to `epoch` already.
-[[nodiscard]] Result<void> write_epoch(Etcd& etcd, LockView& view, const Epoch& epoch);
+/// Replaces the generation in etcd and in `view`, unless it is equal to `generation` already.
+[[nodiscard]] Result<void> write_generation(Etcd& etcd, LockView& view,
+                                            const LockGeneration& generation);
 /// Adds those of `releases` that are missing to the list in etcd and in `view`.
 [[nodiscard]] Result<void> publish_releases(Etcd& etcd, LockView& view,
                                             const ReleaseList& releases);
@@ -79,7 +80,7 @@ struct PoolLocks {
   std::vector<LockReport> reports;
   std::optional<std::string> blocked;  ///< why no new lock is granted, with advice
   std::set<std::string> awaited{};     ///< the hosts that have not reported since a restore
-  bool is_restoring = false;           ///< see Epoch
+  bool is_restoring = false;           ///< see LockGeneration
   std::uint64_t cluster = 0;           ///< the ID of the etcd cluster
 };
 [[nodiscard]] Result<PoolLocks> read_pool_locks(Etcd& etcd);

@@ -34,7 +34,7 @@ Result<void> sync_locks(const Machine& machine, std::chrono::milliseconds interv
     }
     is_available =
         result || result.error().kind != Error::Kind::kIo || result.error().code == EBUSY;
-    // The mirror logs the outages of etcd. Until `pool` is read, a witness acts as a host.
+    // The agent logs the outages of etcd. Until `pool` is read, a witness acts as a host.
     if (is_available && !pool.voters.empty()) {
       const auto problems = result ? result->problems : std::vector{result.error().text()};
       for (const std::string& problem : problems) {

@@ -19,7 +19,7 @@ class HostRelease {
   HostRelease(Etcd& etcd, const Machine& caller, const ReleaseRequest& request)
       : etcd_(etcd), caller_(caller), request_(request) {}
 
-  /// `is_awaited` is set if the release is to end an epoch's wait for the host.
+  /// `is_awaited` is set if the release is to end a generation's wait for the host.
   Result<void> prepare(bool is_awaited) {
     is_awaited_ = is_awaited;
     VXS_TRY(retry_for(request_.timeout, [this] { return select(); }));
@@ -151,7 +151,7 @@ class HostRelease {
       const ReleaseList known = merge_releases(first_view_.releases, local.releases);
       local.releases.insert(
           {.number = known.empty() ? 1 : known.rbegin()->number + 1,
-           .epoch_id = first_view_.epoch.id,
+           .generation_id = first_view_.generation.id,
            .host = request_.host,
            .disk = request_.disk.empty() ? ForcedRelease::kAllDisks : request_.disk});
     }));
@@ -174,10 +174,10 @@ class HostRelease {
   std::int64_t silent_until_ = 0;  ///< etcd's revision at the last poll_silence()
 };
 
-/// Returns the machines that `requests` declare dead in a blocked epoch: all or none.
+/// Returns the machines that `requests` declare dead in a blocked generation: all or none.
 Result<std::set<std::string>> select_awaited(const LockView& view, const Machine& caller,
                                              const std::vector<ReleaseRequest>& requests) {
-  std::set<std::string> missing = view.epoch.awaited(view.observation.members), named;
+  std::set<std::string> missing = view.generation.awaited(view.observation.members), named;
   missing.erase(caller.host);
   bool uses_fence = false;
   for (const ReleaseRequest& request : requests) {
@@ -189,7 +189,7 @@ Result<std::set<std::string>> select_awaited(const LockView& view, const Machine
   return rejected(
       fmt::format("{}, so all missing machines must be off at the same time, which a fence "
                   "command does not ensure",
-                  view.epoch.blocked_by),
+                  view.generation.blocked_by),
       "repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' for those that are running. " +
           release_advice(missing));
 }
@@ -224,12 +224,12 @@ Result<std::set<std::string>> release_hosts(Etcd& etcd, const Machine& caller,
   if (awaited.empty()) return awaited;
   VXS_TRY(retry_for(timeout, [&]() -> Result<void> {
     LockView view = VXS_TRY(read_view());
-    Epoch epoch = view.epoch;
-    if (epoch.id != first.epoch.id)
+    LockGeneration generation = view.generation;
+    if (generation.id != first.generation.id)
       return rejected("etcd was restored in the meantime", "repeat this command");
     VXS_TRY(select_awaited(view, caller, requests));
-    for (const std::string& host : awaited) epoch.account_for(host, view.observation.members);
-    return write_epoch(etcd, view, epoch);
+    for (const std::string& host : awaited) generation.account_for(host, view.observation.members);
+    return write_generation(etcd, view, generation);
   }));
   return awaited;
 }

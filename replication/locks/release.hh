@@ -28,9 +28,9 @@ struct ReleaseRequest {
 };
 
 /// Confirms that the hosts send no heartbeats, fences them, and releases the locks that they held
-/// before the call. Returns those for which a blocked epoch has waited. Such an epoch's missing
-/// machines must be released together and without `fence`: one that is running, or has only been
-/// reset, could confirm an obsolete cluster for the others.
+/// before the call. Returns those for which a blocked generation has waited. Such a generation's
+/// missing machines must be released together and without `fence`: one that is running, or has only
+/// been reset, could confirm an obsolete cluster for the others.
 ///
 /// A live host's lock on one disk can be released in two cases: the VM is saved; or the lock is
 /// from a boot that sends no heartbeats, and `fence` is empty. Neither case fences the host.

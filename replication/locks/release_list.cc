@@ -26,8 +26,8 @@ ReleaseList merge_releases(ReleaseList list, const ReleaseList& other) {
 std::string format_releases(const ReleaseList& list) {
   std::string text;
   for (const ForcedRelease& release : list) {
-    text += fmt::format("number={} epoch={} host={} disk={}\n", release.number, release.epoch_id,
-                        release.host, release.disk);
+    text += fmt::format("number={} epoch={} host={} disk={}\n", release.number,
+                        release.generation_id, release.host, release.disk);
   }
   return text;
 }
@@ -37,7 +37,7 @@ ReleaseList parse_releases(std::string_view text) {
   for (const std::string_view line : split_lines(text)) {
     FieldReader fields(line);
     ForcedRelease release{.number = fields.number<std::uint64_t>("number"),
-                          .epoch_id = fields.word("epoch"),
+                          .generation_id = fields.word("epoch"),
                           .host = fields.word("host"),
                           .disk = fields.word("disk")};
     if (fields.is_valid()) list.insert(std::move(release));

@@ -15,8 +15,8 @@ namespace vxs::replication {
 struct ForcedRelease {
   static constexpr const char* kAllDisks = "*";
 
-  std::uint64_t number = 0;  ///< orders the list
-  std::string epoch_id;      ///< the epoch in which it ran
+  std::uint64_t number = 0;   ///< orders the list
+  std::string generation_id;  ///< the generation in which it ran
   std::string host, disk;
 
   [[nodiscard]] bool covers(const std::string& other) const {

@@ -7,38 +7,38 @@
 
 namespace vxs::replication {
 
-Mirror::Mirror(ReplicatorOptions replicator)
+Agent::Agent(ReplicatorOptions replicator)
     : Replicator(std::move(replicator)), phase_(KeyPoller(options())) {}
 
-void Mirror::queue_changes(Batch changes) {
+void Agent::queue_changes(Batch changes) {
   assert(!has_queued_changes());
-  std::get<Mirroring>(phase_).queued = std::move(changes);
+  std::get<Publishing>(phase_).queued = std::move(changes);
 }
 
-bool Mirror::has_queued_changes() const noexcept {
-  const auto* const mirroring = std::get_if<Mirroring>(&phase_);
+bool Agent::has_queued_changes() const noexcept {
+  const auto* const mirroring = std::get_if<Publishing>(&phase_);
   return mirroring != nullptr && !mirroring->queued.empty();
 }
 
-Action Mirror::step(Time now) {
+Action Agent::step(Time now) {
   if (const auto* const poller = std::get_if<KeyPoller>(&phase_))
     return is_exiting_ ? Exit{} : poller->next(now);
-  auto& mirroring = std::get<Mirroring>(phase_);
+  auto& mirroring = std::get<Publishing>(phase_);
   mirroring.is_sending_queued = has_queued_changes();
   if (is_exiting_ && !has_queued_changes()) return send(next_key(LeaderKey::State::kStopped));
   if (!has_queued_changes() && now < next_heartbeat()) return Wait{next_heartbeat()};
-  return send(next_key(LeaderKey::State::kMirroring), mirroring.queued);
+  return send(next_key(LeaderKey::State::kUp), mirroring.queued);
 }
 
-void Mirror::on_read(Time sent_at, Time now, const Result<Page>& page) {
+void Agent::on_read(Time sent_at, Time now, const Result<Page>& page) {
   auto& poller = std::get<KeyPoller>(phase_);
   if (!page) return poller.record_failure();
-  const auto updated = poller.update(sent_at, now, *page, /*expects_mirror=*/true);
+  const auto updated = poller.update(sent_at, now, *page, /*expects_agent=*/true);
   if (!updated) return interrupt(Fail{updated.error().text()});
   try_to_acquire(poller);
 }
 
-void Mirror::try_to_acquire(const KeyPoller& poller) {
+void Agent::try_to_acquire(const KeyPoller& poller) {
   observe(poller.state());
   if (!poller.may_take_over(poller.is_term_of(key()))) {
     if (!poller.has_changed()) return;
@@ -48,18 +48,18 @@ void Mirror::try_to_acquire(const KeyPoller& poller) {
                     options().store, latest_seen().id)});
   }
   // An early release may have left a journal, with its secrets, under this host's name.
-  send(next_term_key(LeaderKey::State::kMirroring),
+  send(next_term_key(LeaderKey::State::kUp),
        {.deleted_prefixes = {journal_prefix(options().store)}, .puts = {}});
   phase_ = Acquiring{};
 }
 
-void Mirror::on_committed(const Committed& /*committed*/) {
-  const auto* const mirroring = std::get_if<Mirroring>(&phase_);
-  if (mirroring == nullptr || mirroring->is_sending_queued) phase_ = Mirroring{};
+void Agent::on_committed(const Committed& /*committed*/) {
+  const auto* const mirroring = std::get_if<Publishing>(&phase_);
+  if (mirroring == nullptr || mirroring->is_sending_queued) phase_ = Publishing{};
   if (is_released(key().state)) interrupt(Exit{});
 }
 
-void Mirror::on_guard_failed(const std::string& reason) {
+void Agent::on_guard_failed(const std::string& reason) {
   if (is_active()) interrupt(StepDown{reason});
   phase_ = KeyPoller(options());
 }

@@ -9,9 +9,9 @@
 
 namespace vxs::replication {
 
-class Mirror final : public Replicator {
+class Agent final : public Replicator {
  public:
-  explicit Mirror(ReplicatorOptions replicator);
+  explicit Agent(ReplicatorOptions replicator);
 
   /// Queues changes to other keys of this host, such as its VM list, for the next transaction.
   /// REQUIRES: is_active() && !has_queued_changes()
@@ -22,13 +22,13 @@ class Mirror final : public Replicator {
   void resign() noexcept { is_exiting_ = true; }
 
   [[nodiscard]] bool is_active() const noexcept override {
-    return std::holds_alternative<Mirroring>(phase_);
+    return std::holds_alternative<Publishing>(phase_);
   }
 
  private:
   /// Writing the key for a new term.
   struct Acquiring {};
-  struct Mirroring {
+  struct Publishing {
     Batch queued{};
     bool is_sending_queued = false;
   };
@@ -40,7 +40,7 @@ class Mirror final : public Replicator {
 
   void try_to_acquire(const KeyPoller& poller);
 
-  std::variant<KeyPoller, Acquiring, Mirroring> phase_;
+  std::variant<KeyPoller, Acquiring, Publishing> phase_;
   bool is_exiting_ = false;
 };
 

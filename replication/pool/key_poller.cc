@@ -19,12 +19,12 @@ Action KeyPoller::next(Time now) const {
   return state_request(options_->store);
 }
 
-Result<void> KeyPoller::update(Time sent_at, Time now, const Page& page, bool expects_mirror) {
+Result<void> KeyPoller::update(Time sent_at, Time now, const Page& page, bool expects_agent) {
   next_poll_ = now + options_->ttl / 10;
   StoreState state = VXS_TRY(parse_state_reply(options_->store, page));
-  if (state.key && is_mirror(state.key->state) != expects_mirror) {
+  if (state.key && is_agent(state.key->state) != expects_agent) {
     return rejected(fmt::format("store '{}' already exists in etcd as {}: choose another name",
-                                options_->store, expects_mirror ? "an HA store" : "a host"));
+                                options_->store, expects_agent ? "an HA store" : "a host"));
   }
   has_changed_ =
       unchanged_since_ && (state.revision != state_.revision || state.value != state_.value);

@@ -50,7 +50,7 @@ bool parse_field(std::string_view name, std::string_view value, LeaderKey& key) 
 }  // namespace
 
 std::string_view state_name(LeaderKey::State state) {
-  if (state == LeaderKey::State::kMirroring) return "up";
+  if (state == LeaderKey::State::kUp) return "up";
   return kStateNames.at(static_cast<std::size_t>(state));
 }
 

@@ -16,8 +16,8 @@ namespace vxs::replication {
 
 struct LeaderKey {
   enum class State : std::uint8_t {
-    kMirroring,   ///< a host is publishing its VM list; there is no failover
-    kStopped,     ///< the mirror has shut down cleanly
+    kUp,          ///< a host is publishing its VM list; there is no failover
+    kStopped,     ///< the agent has shut down cleanly
     kRestoring,   ///< HA store: the leader is downloading the journal and not serving yet
     kServing,     ///< HA store: the leader is serving clients
     kResigned,    ///< HA store: the leader has shut down cleanly; a successor need not wait
@@ -29,7 +29,7 @@ struct LeaderKey {
   std::uint64_t term = 0;       ///< incremented each time the key is acquired
   std::uint64_t heartbeat = 0;  ///< counts the transactions of a term, so that each value is unique
   Seq seq = 0;                  ///< etcd has all records up to this one
-  State state = State::kMirroring;
+  State state = State::kUp;
   std::uint64_t ttl_ms = 0;  ///< HA store: minimum time before a failover; 0 if unspecified
   std::string time;          ///< the leader's wall clock, for display: "2026-12-19T23:00:01Z"
 
@@ -44,9 +44,9 @@ struct LeaderKey {
   friend bool operator==(const LeaderKey&, const LeaderKey&) = default;
 };
 
-/// Returns whether `state` belongs to a host's mirror rather than to an HA store.
-[[nodiscard]] constexpr bool is_mirror(LeaderKey::State state) noexcept {
-  return state == LeaderKey::State::kMirroring || state == LeaderKey::State::kStopped;
+/// Returns whether `state` belongs to a host's agent rather than to an HA store.
+[[nodiscard]] constexpr bool is_agent(LeaderKey::State state) noexcept {
+  return state == LeaderKey::State::kUp || state == LeaderKey::State::kStopped;
 }
 /// Returns whether the holder of a key in `state` has shut down cleanly.
 [[nodiscard]] constexpr bool is_released(LeaderKey::State state) noexcept {

@@ -67,7 +67,7 @@ LeaderKey Replicator::next_term_key(LeaderKey::State state) const {
           .term = highest_term_ + 1,
           .heartbeat = 1,
           .state = state,
-          .ttl_ms = is_mirror(state)
+          .ttl_ms = is_agent(state)
                         ? 0
                         : static_cast<std::uint64_t>(options_.ttl / std::chrono::milliseconds(1)),
           .time = latest_seen_.time};  // the data is no newer than before

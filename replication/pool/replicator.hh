@@ -1,4 +1,4 @@
-// The base of the state machines that hold a store's leader key: Leader, Mirror and Bootstrap. They
+// The base of the state machines that hold a store's leader key: Leader, Agent and Bootstrap. They
 // use no clock, network or child processes. The caller (replication/app/driver.hh) passes in the
 // current time and etcd's replies, and executes the actions that the state machine returns.
 //
@@ -24,7 +24,7 @@ struct ReplicatorOptions {
   /// Another holder of the key is presumed dead after this long without a heartbeat.
   Time ttl{};
   Time interval{};  ///< heartbeat interval when there are no changes
-  /// The store's journal directory. A Leader replaces its contents in a failover. A Mirror has
+  /// The store's journal directory. A Leader replaces its contents in a failover. An Agent has
   /// none.
   std::string journal_dir{};
   /// The last leader key that was committed from `journal_dir`, if any.

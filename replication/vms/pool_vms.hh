@@ -30,7 +30,7 @@ struct PoolStore {
   std::int64_t read_at = 0;
   bool is_awaited = false;  ///< a restore of etcd explains its silence; only `vxs pool vms` sets it
 
-  [[nodiscard]] bool is_ha_store() const { return leader && !is_mirror(leader->state); }
+  [[nodiscard]] bool is_ha_store() const { return leader && !is_agent(leader->state); }
   /// Returns the age of the last heartbeat in seconds, or nullopt if its time is not known. The age
   /// is approximate, because it compares the clocks of two hosts.
   [[nodiscard]] std::optional<std::int64_t> heartbeat_age() const;

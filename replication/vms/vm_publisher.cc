@@ -42,17 +42,17 @@ VmPublisher::VmPublisher(Etcd& etcd, const std::string& store,
   list_.update(daemon_status_);
 }
 
-void VmPublisher::step(Mirror& mirror) {
+void VmPublisher::step(Agent& agent) {
   if (auto domains = monitor_.take_update()) {
     allow_duplicates(allowed_duplicates_, *domains);
     pending_domains_ = std::move(domains);
   }
   update_daemon_status();
-  if (!mirror.is_active() || mirror.has_queued_changes()) return;
+  if (!agent.is_active() || agent.has_queued_changes()) return;
   if (!is_loaded_ && !load_from_etcd()) return;
   if (pending_domains_ && list_.accepts_domains(now()))
     list_.update(*std::exchange(pending_domains_, std::nullopt), current_timestamp());
-  mirror.queue_changes(list_.next(now()));
+  agent.queue_changes(list_.next(now()));
 }
 
 bool VmPublisher::load_from_etcd() {

@@ -1,4 +1,4 @@
-// Publishes this host's VM list to etcd by passing the changes to the Mirror, which commits them.
+// Publishes this host's VM list to etcd by passing the changes to the Agent, which commits them.
 #pragma once
 
 #include <optional>
@@ -20,8 +20,8 @@ class VmPublisher {
 
   /// Returns a descriptor that becomes readable when step() has work to do.
   [[nodiscard]] int fd() const noexcept { return monitor_.fd(); }
-  /// Queues any pending changes on `mirror`. Call this after every wait and every reply from etcd.
-  void step(Mirror& mirror);
+  /// Queues any pending changes on `agent`. Call this after every wait and every reply from etcd.
+  void step(Agent& agent);
   /// Makes step() reload the keys from etcd. Call this after losing leadership, because another
   /// replicator may have changed them.
   void invalidate() noexcept { is_loaded_ = false; }

@@ -76,16 +76,16 @@ class PoolHost(SimulatedHost):
         command, environment = self._command(*arguments)
         return run(*command, check=check, env=environment)
 
-    def start(self, service="mirror", **variables):
-        """Starts or restarts `serve` or the agent, by the name that 0.4.0 also accepts, with more variables."""
+    def start(self, service="agent", **variables):
+        """Starts or restarts `serve` or `agent`, with more variables."""
         self.stop(service)
         self.configure()
-        command, environment = self._command(service)
+        command, environment = self._command(service.replace("agent", "mirror"))  # The build may be of 0.4.0.
         with open(self.dir / "log", "a") as log:
             self.services[service] = Background(*command, env=environment | variables, stdout=log, stderr=log,
                                                 start_new_session=True)
 
-    def stop(self, service="mirror", how=signal.SIGTERM):
+    def stop(self, service="agent", how=signal.SIGTERM):
         if process := self.services.pop(service, None):
             if how != signal.SIGKILL:
                 process.send_signal(how)
@@ -175,7 +175,7 @@ class SimulatedPool(contextlib.ExitStack):
 
     def add(self, name, build=BUILD, aged=True, runs_etcd=True, witness=False, start=True, **settings):
         """Registers a machine with its keys and its role in etcd. Unless `start` is false, boots
-        it and starts `mirror`. `settings` is the table [history]."""
+        it and starts `agent`. `settings` is the table [history]."""
         address = f"{self.network}.{len(self.hosts) + 1}"
         host = self.hosts[name] = self.enter_context(PoolHost(self, name, address, build, **settings))
         self.etcdctl("put", f"/vxs/pool/{'witness' if witness else 'member'}/{name}",

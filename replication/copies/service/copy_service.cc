@@ -15,7 +15,7 @@
 namespace vxs::replication {
 namespace {
 
-/// For a machine that is not a holder, while all holders reply.
+/// For a machine that is not a history server, while all history servers reply.
 constexpr std::chrono::seconds kQuietSurveyInterval{10};
 constexpr int kMaxServingWorkers = 16;
 constexpr std::uint64_t kDefaultEtcdQuota = std::uint64_t{2} << 30;
@@ -36,12 +36,12 @@ Result<std::uint64_t> read_etcd_growth(const ClientOptions& options) {
 
 bool have_all_replied(const CopySurvey& survey) {
   return std::ranges::all_of(survey.inventories,
-                             [](const auto& holder) { return holder.second.has_value(); });
+                             [](const auto& server) { return server.second.has_value(); });
 }
 
 bool has_earlier_history(const CopySurvey& survey, const std::string& host) {
-  return std::ranges::any_of(survey.inventories, [&](const auto& holder) {
-    return holder.second && holder.second->contains(host) && holder.second->at(host).earlier != 0;
+  return std::ranges::any_of(survey.inventories, [&](const auto& server) {
+    return server.second && server.second->contains(host) && server.second->at(host).earlier != 0;
   });
 }
 
@@ -57,7 +57,7 @@ CopyService::CopyService(Settings settings, const config::Config& config)
   // 0.4.0 kept some copies in memory, where no redaction would reach them now.
   const client::CopyPaths obsolete{paths_.daemon_socket, paths_.run_directory()};
   for (const std::string& host : obsolete.hosts()) (void)delete_copy(obsolete.copy(host));
-  for (const Task task : {&CopyService::read_policy, &CopyService::survey_holders,
+  for (const Task task : {&CopyService::read_policy, &CopyService::survey_servers,
                           &CopyService::plan_copies, &CopyService::answer_queries}) {
     threads_.emplace_back([this, number = threads_.size(), task] { repeat(number, task); });
   }
@@ -87,22 +87,22 @@ bool CopyService::is_witness() const {
   return state_.policy && state_.policy->is_witness(settings_.name);
 }
 
-void CopyService::wait_for_holders(const std::stop_token& stop) {
+void CopyService::wait_for_servers(const std::stop_token& stop) {
   const Clock::time_point start = Clock::now();
   CopyPolicy pending = get(&State::policy).value_or(CopyPolicy());
-  std::erase_if(pending.holders,
-                [&](const Member& holder) { return holder.name == settings_.name; });
-  if (pending.holders.empty()) return;
+  std::erase_if(pending.servers,
+                [&](const Member& server) { return server.name == settings_.name; });
+  if (pending.servers.empty()) return;
   const std::uint64_t seq = own_.publish(paths_.daemon_socket);
   const Offer offer = own_.describe(get(&State::config)).offer;
   if (offer.sharing != Sharing::kShared || offer.state.stamp.empty()) return;
-  while (!pending.holders.empty()) {
+  while (!pending.servers.empty()) {
     // This also gives the VM list, which lags by up to a second, the time to catch up.
     std::this_thread::sleep_for(std::chrono::seconds(1));
     CopySurvey survey = survey_copies(pending, std::bind_front(&CopyService::open, this), stop);
     if (stop.stop_requested()) break;
-    std::erase_if(pending.holders, [&](const Member& holder) {
-      Result<Inventory>& inventory = survey.inventories.at(holder.name);
+    std::erase_if(pending.servers, [&](const Member& server) {
+      Result<Inventory>& inventory = survey.inventories.at(server.name);
       if (!inventory) return true;
       // Only the age covers redactions and pins, which add no record.
       const CopyEntry& copy = (*inventory)[settings_.name];
@@ -110,8 +110,8 @@ void CopyService::wait_for_holders(const std::stop_token& stop) {
       return copy.seq >= seq && age.count() >= 0 && survey.started_at - age >= start;
     });
   }
-  for (const Member& holder : pending.holders)
-    spdlog::warn("the copy on {} may lack this host's last changes", holder.name);
+  for (const Member& server : pending.servers)
+    spdlog::warn("the copy on {} may lack this host's last changes", server.name);
 }
 
 void CopyService::repeat(std::size_t number, Task task) {
@@ -135,7 +135,7 @@ void CopyService::repeat(std::size_t number, Task task) {
 Result<void> CopyService::read_policy() {
   reload_config();
   if (!etcd_) etcd_ = VXS_TRY(connect(settings_.etcd));
-  // The last known policy applies during an outage of etcd, which the mirror reports.
+  // The last known policy applies during an outage of etcd, which the agent reports.
   Result<CopyPolicy> policy = read_copy_policy(*etcd_);
   const bool is_current = policy.has_value();
   if (is_current) admitted_ = policy->machines;
@@ -144,7 +144,7 @@ Result<void> CopyService::read_policy() {
   if (!policy) return {};
   set(&State::policy, policy);
   set(&State::is_policy_current, is_current);
-  if (!tunnels_ && policy->holders.empty()) return {};
+  if (!tunnels_ && policy->servers.empty()) return {};
   if (!tunnels_) {
     const TunnelOptions tunnel{.host = settings_.name,
                                .credentials = settings_.etcd,
@@ -155,7 +155,7 @@ Result<void> CopyService::read_policy() {
   const bool is_informed = is_current || apply_removals(*policy);
   // A removed machine will not learn of any other removal.
   tunnels_->set_members(is_denied && !is_informed ? std::vector<Member>() : admitted_);
-  if (policy->is_holder(settings_.name)) {
+  if (policy->is_server(settings_.name)) {
     for (const std::string& host : known_hosts()) {
       if (host != settings_.name) copies_.add(host);
     }
@@ -165,14 +165,14 @@ Result<void> CopyService::read_policy() {
   return tunnels_->listen(self->address, false);
 }
 
-/// A holder may still reach etcd. It may also have been removed, so it cannot admit a machine.
-/// Returns false if no holder has replied.
+/// A history server may still reach etcd. It may also have been removed, so it cannot admit a
+/// machine. Returns false if no history server has replied.
 bool CopyService::apply_removals(const CopyPolicy& policy) {
   bool has_reply = false;
-  for (const Member& holder : policy.holders) {
-    if (holder.name == settings_.name) continue;
+  for (const Member& server : policy.servers) {
+    if (server.name == settings_.name) continue;
     const auto reply =
-        read_text_reply(open(holder, std::string(kMachinesRequest), stop_.get_token()));
+        read_text_reply(open(server, std::string(kMachinesRequest), stop_.get_token()));
     if (!reply) continue;
     has_reply = true;
     const auto names = split_lines(*reply);
@@ -194,19 +194,19 @@ void CopyService::reload_config() {
   }
 }
 
-Result<void> CopyService::survey_holders() {
+Result<void> CopyService::survey_servers() {
   const Result<CopyPolicy> policy = get(&State::policy);
   if (!policy) return {};
-  const bool is_holder = policy->is_holder(settings_.name);
+  const bool is_server = policy->is_server(settings_.name);
   const CopySurvey last = get(&State::survey);
-  if (is_holder || last.policy.holders != policy->holders ||
+  if (is_server || last.policy.servers != policy->servers ||
       Clock::now() >= last.started_at + kQuietSurveyInterval || !have_all_replied(last)) {
     set(&State::survey,
         survey_copies(*policy, std::bind_front(&CopyService::open, this), stop_.get_token()));
   }
-  if (policy->holders.empty() || stop_.stop_requested()) return {};
-  // With your own etcd, any holder may be running it.
-  if (!is_holder && !policy->etcd_machines.contains(settings_.name)) {
+  if (policy->servers.empty() || stop_.stop_requested()) return {};
+  // With your own etcd, any history server may be running it.
+  if (!is_server && !policy->etcd_machines.contains(settings_.name)) {
     set(&State::etcd_growth, 0);
     next_etcd_check_ = {};
   } else if (Clock::now() >= next_etcd_check_) {
@@ -225,22 +225,22 @@ Result<void> CopyService::plan_copies() {
                 .survey = get(&State::survey),
                 .space = measure_copies(paths_, config, ha_history)};
   const std::optional<std::uint64_t> etcd_growth = get(&State::etcd_growth);
-  if (!etcd_growth && plan.policy && !plan.policy->holders.empty()) return {};
+  if (!etcd_growth && plan.policy && !plan.policy->servers.empty()) return {};
   plan.space.reserved_bytes += etcd_growth.value_or(0) + kPackMarginBytes;
-  const bool is_holder = plan.policy && plan.policy->is_holder(settings_.name);
-  if (is_holder) {
+  const bool is_server = plan.policy && plan.policy->is_server(settings_.name);
+  if (is_server) {
     for (const auto& [host, copy] : copies_.inventory()) {
       if (copy.offer.sharing == Sharing::kShared && plan.policy->members.contains(host))
         plan.space.copies.try_emplace(host);
     }
   }
-  if (plan.policy && !plan.policy->holders.empty())
+  if (plan.policy && !plan.policy->servers.empty())
     (void)process::make_directory(paths_.run_directory(), process::kStateDirectoryMode);
   copies_.set_plan(plan);
   set(&State::local_hosts, paths_.hosts());
   for (const std::string& host : hosts_with_generation(paths_.directory)) copies_.add(host);
   for (const std::string& host : get(&State::local_hosts)) copies_.add(host);
-  if (is_holder && plan.space.is_low() && !plan.space.copies.empty())
+  if (is_server && plan.space.is_low() && !plan.space.copies.empty())
     return no_space_error(settings_.name, plan.space);
   return {};
 }
@@ -249,7 +249,7 @@ std::set<std::string> CopyService::known_hosts() const {
   const std::scoped_lock lock(mutex_);
   std::set<std::string> hosts(state_.local_hosts.begin(), state_.local_hosts.end());
   if (state_.policy) hosts.insert(state_.policy->members.begin(), state_.policy->members.end());
-  for (const auto& [holder, inventory] : state_.survey.inventories) {
+  for (const auto& [server, inventory] : state_.survey.inventories) {
     if (!inventory) continue;
     for (const auto& [host, copy] : *inventory) {
       if (copy.seq != 0) hosts.insert(host);
@@ -267,7 +267,7 @@ Result<Upstream> CopyService::open(const Member& peer, const std::string& reques
 }
 
 Result<Upstream> CopyService::serve(std::string_view request) {
-  if (get(&State::policy).value_or(CopyPolicy()).holders.empty()) return no_holders_error();
+  if (get(&State::policy).value_or(CopyPolicy()).servers.empty()) return no_servers_error();
   const std::string_view verb = consume_until(request, ' ');
   if (verb == kListRequest) return text_reply(format_inventory(copies_.inventory()));
   if (verb == kOfferRequest)
@@ -280,8 +280,8 @@ Result<Upstream> CopyService::serve(std::string_view request) {
     return text_reply(std::move(names));
   }
 
-  const bool is_busy = ++servers_ > kMaxServingWorkers;
-  std::shared_ptr<void> slot(nullptr, [this](void* /*unused*/) { --servers_; });
+  const bool is_busy = ++serving_workers_ > kMaxServingWorkers;
+  std::shared_ptr<void> slot(nullptr, [this](void* /*unused*/) { --serving_workers_; });
   if (is_busy) return rejected(settings_.name + " is serving too many other fetches", "try again");
   if (verb == kSearchRequest) return search_copies(std::string(request)).and_then(text_reply);
   if (verb != kFetchRequest && verb != kViewRequest) return invalid("unknown request");
@@ -343,36 +343,36 @@ Result<std::string> CopyService::answer(client::CopyPacket request, const std::s
     return fmt::to_string(fmt::join(hosts, "\n"));
   }
   if (request == client::CopyPacket::kRemoved) return list_removed(policy);
-  if (policy.holders.empty()) return no_holders_error();
+  if (policy.servers.empty()) return no_servers_error();
   if (request == client::CopyPacket::kFetch) {
     if (const auto hosts = known_hosts(); !hosts.contains(argument)) {
-      return not_found("it is not a member, and no reachable holder has a copy",
+      return not_found("it is not a member, and no reachable history server has a copy",
                        fmt::format("the known hosts are {}", fmt::join(hosts, ", ")));
     }
     if (argument == settings_.name && !was_reinstalled)
-      return not_found("no reachable holder has an earlier history of this host",
+      return not_found("no reachable history server has an earlier history of this host",
                        "see 'vxs pool copies'");
     // The follower needs the survey that has found the earlier history.
     if (argument == settings_.name) (void)plan_copies();
     VXS_TRY(copies_.request(argument, progress));
     return "";
   }
-  if (policy.is_holder(settings_.name)) return search_copies(argument);
-  for (const Member& holder : policy.holders) {
-    const auto last = survey.inventories.find(holder.name);
+  if (policy.is_server(settings_.name)) return search_copies(argument);
+  for (const Member& server : policy.servers) {
+    const auto last = survey.inventories.find(server.name);
     if (last != survey.inventories.end() && !last->second) continue;
-    if (!progress("searching the copies on " + holder.name)) break;
+    if (!progress("searching the copies on " + server.name)) break;
     const std::string search = fmt::format("{} {}", kSearchRequest, argument);
-    if (auto hosts = read_text_reply(open(holder, search, stop_.get_token()))) return hosts;
+    if (auto hosts = read_text_reply(open(server, search, stop_.get_token()))) return hosts;
   }
-  return rejected("no holder is reachable", "see 'vxs pool copies'");
+  return rejected("no history server is reachable", "see 'vxs pool copies'");
 }
 
 Result<CopySurvey> survey_copies(Etcd& etcd, const std::string& host,
                                  const ClientOptions& credentials,
                                  const std::set<std::string>& skipped) {
   CopyPolicy policy = VXS_TRY(read_copy_policy(etcd));
-  if (policy.holders.empty()) return CopySurvey{.policy = std::move(policy)};
+  if (policy.servers.empty()) return CopySurvey{.policy = std::move(policy)};
   const TunnelOptions tunnel{.host = host, .credentials = credentials};
   const auto tunnels = VXS_TRY(start_tunnels(tunnel));
   return survey_copies(std::move(policy), std::bind_front(&Tunnels::open_history, tunnels.get()),

@@ -39,8 +39,8 @@ class CopyService {
   void wait_for_etcd(std::chrono::milliseconds timeout) const;
   /// Returns false until etcd has been read.
   [[nodiscard]] bool is_witness() const;
-  /// Waits until each reachable holder has this host's changes so far, or until `stop`.
-  void wait_for_holders(const std::stop_token& stop);
+  /// Waits until each reachable history server has this host's changes so far, or until `stop`.
+  void wait_for_servers(const std::stop_token& stop);
 
  private:
   using Clock = std::chrono::steady_clock;
@@ -68,9 +68,9 @@ class CopyService {
   }
 
   void repeat(std::size_t number, Task task);
-  // The tasks have separate threads, so that a hung disk or holder cannot delay a removal.
+  // The tasks have separate threads, so that a hung disk or history server cannot delay a removal.
   Result<void> read_policy();
-  Result<void> survey_holders();
+  Result<void> survey_servers();
   Result<void> plan_copies();
   Result<void> answer_queries();
 
@@ -92,18 +92,19 @@ class CopyService {
   State state_;
   mutable std::condition_variable_any started_;
   std::stop_source stop_;
-  std::unique_ptr<Etcd> etcd_;           ///< for read_policy()
-  std::vector<Member> admitted_;         ///< for read_policy(): the machines that may fetch
-  config::ConfigFiles last_files_;       ///< for reload_config()
-  Clock::time_point next_etcd_check_{};  ///< for survey_holders()
-  std::atomic<int> servers_ = 0;         ///< the workers that serve other machines
+  std::unique_ptr<Etcd> etcd_;            ///< for read_policy()
+  std::vector<Member> admitted_;          ///< for read_policy(): the machines that may fetch
+  config::ConfigFiles last_files_;        ///< for reload_config()
+  Clock::time_point next_etcd_check_{};   ///< for survey_servers()
+  std::atomic<int> serving_workers_ = 0;  ///< the workers that serve other machines
   OwnHistory own_;
   CopySet copies_;
   std::unique_ptr<Tunnels> tunnels_;
   std::vector<std::jthread> threads_;
 };
 
-/// Queries the holders once, for a command. Fails if etcd does, or if the credentials are invalid.
+/// Queries the history servers once, for a command. Fails if etcd does, or if the credentials are
+/// invalid.
 [[nodiscard]] Result<CopySurvey> survey_copies(Etcd& etcd, const std::string& host,
                                                const ClientOptions& credentials,
                                                const std::set<std::string>& skipped = {});

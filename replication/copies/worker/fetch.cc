@@ -30,19 +30,19 @@ class Fetcher {
         progress_(copy.progress()),
         turn_(turn.count() == 0 ? std::chrono::hours(24) : turn) {}
 
-  Result<void> run(bool converges) {
-    const Standing standing = VXS_TRY(reconcile(copy_, source_, converges));
-    is_current_ = standing == Standing::kCurrent;
+  Result<void> run(bool is_ha_store) {
+    const SourceStatus status = VXS_TRY(reconcile(copy_, source_, is_ha_store));
+    is_current_ = status == SourceStatus::kCurrent;
     if (is_current_) take_settings();
     // The copy may now overtake a previous leader.
-    if (converges && is_current_ && !has_head()) record_.stamps.clear();
+    if (is_ha_store && is_current_ && !has_head()) record_.stamps.clear();
     if (record_.maintained_us == 0) record_.maintained_us = copy_.clock().system_us();
-    if (standing != Standing::kUseless && !manifest_.epochs.empty()) {
+    if (status != SourceStatus::kUnusable && !manifest_.epochs.empty()) {
       VXS_TRY(check_space());
       record_.is_complete = false;
       std::erase(record_.stamps, manifest_.stamp);
       if (!VXS_TRY(fetch_all())) return {};
-      if (!converges && !VXS_TRY(fetch_earlier())) return {};
+      if (!is_ha_store && !VXS_TRY(fetch_earlier())) return {};
     }
     const std::string stamp = (is_current_ && has_head() ? "" : "-") + manifest_.stamp;
     std::erase(record_.stamps, stamp);
@@ -116,7 +116,7 @@ class Fetcher {
                      copy_.reserved_bytes());
         VXS_TRY(earlier.open(""));
         earlier.record().max_bytes = (record_.max_bytes + 1) / 2;
-        const auto fetched = fetch(earlier, source, /*converges=*/true, turn_);
+        const auto fetched = fetch(earlier, source, /*is_ha_store=*/true, turn_);
         VXS_TRY(earlier.save());
         VXS_TRY(copy_.maintain_earlier());
         if (!fetched && fetched.error().kind != Error::Kind::kRejected)
@@ -359,7 +359,7 @@ class Fetcher {
   Progress& progress_;
   std::chrono::milliseconds turn_;
   Deadline start_ = SteadyClock::now();
-  bool is_current_ = false;    // See Standing.
+  bool is_current_ = false;    // See SourceStatus.
   bool has_settings_ = false;  // The source's max-age, clocks and pins replace the copy's.
   unsigned slices_ = 0, trims_ = 0;
   Removals unwanted_;
@@ -368,13 +368,13 @@ class Fetcher {
 
 }  // namespace
 
-Result<void> fetch(Copy& copy, Source& source, bool converges, std::chrono::milliseconds turn) {
+Result<void> fetch(Copy& copy, Source& source, bool is_ha_store, std::chrono::milliseconds turn) {
   // A source could answer each request just in time.
   constexpr std::chrono::seconds kMaxOvertime{900};
   if (turn.count() != 0)
     ::alarm(
         static_cast<unsigned>((kTurnsForNewest * turn + kMaxOvertime) / std::chrono::seconds(1)));
-  return Fetcher(copy, source, turn).run(converges);
+  return Fetcher(copy, source, turn).run(is_ha_store);
 }
 
 }  // namespace vxs::store::copies

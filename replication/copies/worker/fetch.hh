@@ -8,7 +8,7 @@
 namespace vxs::store::copies {
 
 /// For `turn`, see replication::CopyOptions. The caller saves the copy, also after an error.
-[[nodiscard]] Result<void> fetch(Copy& copy, Source& source, bool converges,
+[[nodiscard]] Result<void> fetch(Copy& copy, Source& source, bool is_ha_store,
                                  std::chrono::milliseconds turn);
 
 }  // namespace vxs::store::copies

@@ -37,14 +37,14 @@ bool accounts_for(std::span<const MissingPeriod> periods, std::span<const Epoch>
 
 class Reconciler {
  public:
-  Reconciler(Copy& copy, Source& source, bool converges)
+  Reconciler(Copy& copy, Source& source, bool is_ha_store)
       : copy_(copy),
         source_(source),
         manifest_(source.manifest()),
-        converges_(converges),
+        is_ha_store_(is_ha_store),
         missing_(read_missing_periods(copy.files())) {}
 
-  Result<Standing> run() {
+  Result<SourceStatus> run() {
     // 1. Compare each epoch with the source.
     rules_ = VXS_TRY(read_rules(copy_.files()));
     for (const Epoch& epoch : copy_.epochs()) {
@@ -58,13 +58,14 @@ class Reconciler {
                             accounts_for(manifest_.missing, copy_.epochs()) ||
                             (manifest_.is_copy && accounts_for(missing_, manifest_.epochs));
     const bool has_conflict = !is_related || has(Match::kDiverged);
-    if (manifest_.is_copy && has_conflict && !is_more_recent(is_related)) return Standing::kUseless;
-    is_decisive_ = !manifest_.is_copy || has_conflict;
-    const bool is_behind =
-        !is_decisive_ && (manifest_.head.seq < copy_.record().seq || manifest_.epochs.empty() ||
-                          manifest_.epochs.back().number < newest_number(copy_.progress().sizes));
+    if (manifest_.is_copy && has_conflict && !is_more_recent(is_related))
+      return SourceStatus::kUnusable;
+    is_source_authoritative_ = !manifest_.is_copy || has_conflict;
+    const bool is_behind = !is_source_authoritative_ &&
+                           (manifest_.head.seq < copy_.record().seq || manifest_.epochs.empty() ||
+                            manifest_.epochs.back().number < newest_number(copy_.progress().sizes));
     // 3. Remove the deleted epochs, and rewind or set aside the diverged ones.
-    if (converges_ && would_lose_records()) VXS_TRY(copy_.keep_as_earlier());
+    if (is_ha_store_ && would_lose_records()) VXS_TRY(copy_.keep_as_earlier());
     if (is_related) VXS_TRY(apply_deletions());
     if (has_conflict) VXS_TRY(resolve_conflict(is_related));
     // 4. Adopt the source's rules and lists, and apply the rules to the earlier copies.
@@ -76,8 +77,8 @@ class Reconciler {
     if (has_conflict || std::ranges::any_of(earlier_copies(copy_.files().path()), lacks_rules))
       VXS_TRY(copy_.maintain_earlier());
     // 5. Fetch nothing from a copy that lacks a redaction.
-    if (!is_decisive_ && rules_ != manifest_.rules) return Standing::kUseless;
-    return is_behind ? Standing::kBehind : Standing::kCurrent;
+    if (!is_source_authoritative_ && rules_ != manifest_.rules) return SourceStatus::kUnusable;
+    return is_behind ? SourceStatus::kBehind : SourceStatus::kCurrent;
   }
 
  private:
@@ -114,7 +115,7 @@ class Reconciler {
       const bool is_listed = manifest_.sizes.contains(held.number);
       const bool exists = manifest_.is_copy
                               ? is_listed
-                              : (is_listed && !converges_) || was_not_copied(held.end.seq);
+                              : (is_listed && !is_ha_store_) || was_not_copied(held.end.seq);
       return exists ? Match::kUnseen : Match::kDeleted;
     }
     if (!can_share(held, *offered)) return Match::kDiverged;
@@ -178,7 +179,7 @@ class Reconciler {
   }
 
   Result<void> resolve_conflict(bool is_related) {
-    if (!copy_.epochs().empty() && !(converges_ && is_related)) VXS_TRY(copy_.keep_as_earlier());
+    if (!copy_.epochs().empty() && !(is_ha_store_ && is_related)) VXS_TRY(copy_.keep_as_earlier());
     std::vector<Epoch> kept;
     for (const Epoch& epoch : copy_.epochs()) {
       if (const Epoch* common = find_epoch(rewound_, epoch.number)) {
@@ -216,7 +217,7 @@ class Reconciler {
     VXS_TRY(redact_own_objects());
     EpochNumbers& known = copy_.progress().sizes;
     EpochNumbers sizes = manifest_.sizes;
-    if (!is_decisive_) {
+    if (!is_source_authoritative_) {
       // An epoch that either side knows to be deleted stays deleted.
       std::erase_if(sizes, [&](const auto& entry) {
         return entry.first < newest_number(known) && !known.contains(entry.first);
@@ -229,7 +230,7 @@ class Reconciler {
     if (has_other_epochs) VXS_TRY(copy_.progress().write(copy_.files()));
 
     Rules rules = manifest_.rules;
-    if (!is_decisive_ || converges_) rules.insert(rules_.begin(), rules_.end());
+    if (!is_source_authoritative_ || is_ha_store_) rules.insert(rules_.begin(), rules_.end());
     if (std::exchange(rules_, rules) != rules)
       VXS_TRY(copy_.files().write_state(RedactionRules::kFile, format_rules(rules)));
     return take_missing_periods();
@@ -237,7 +238,7 @@ class Reconciler {
 
   Result<void> take_missing_periods() {
     std::vector<MissingPeriod> all = manifest_.missing;
-    if (!is_decisive_) all.insert(all.end(), missing_.begin(), missing_.end());
+    if (!is_source_authoritative_) all.insert(all.end(), missing_.begin(), missing_.end());
     for (Epoch epoch : manifest_.epochs) {
       const Epoch* held = find_epoch(copy_.epochs(), epoch.number);
       if (held != nullptr &&
@@ -260,18 +261,19 @@ class Reconciler {
   Copy& copy_;
   Source& source_;
   const Manifest& manifest_;
-  const bool converges_;
+  const bool is_ha_store_;
   std::vector<MissingPeriod> missing_;  // The copy's, before any change.
   Rules rules_;
   std::map<EpochNumber, Match> matches_;
   std::vector<Epoch> rewound_;  // The parts of diverged epochs that the source has too.
-  bool is_decisive_ = false;  // The manifest replaces the copy's lists, instead of adding to them.
+  bool is_source_authoritative_ =
+      false;  // The manifest replaces the copy's lists, instead of adding to them.
 };
 
 }  // namespace
 
-Result<Standing> reconcile(Copy& copy, Source& source, bool converges) {
-  return Reconciler(copy, source, converges).run();
+Result<SourceStatus> reconcile(Copy& copy, Source& source, bool is_ha_store) {
+  return Reconciler(copy, source, is_ha_store).run();
 }
 
 }  // namespace vxs::store::copies

@@ -35,7 +35,7 @@ HaCopy::HaCopy(config::Config config)
       options_{.repository = config_.history_dir(),
                .run_directory = config_.runtime_dir(),
                .host = "the HA store",
-               .converges = true} {
+               .is_ha_store = true} {
   (void)process::make_directory(config_.runtime_dir(), process::kPublicDirectoryMode);
   (void)replace_file(config::history_path_file(config_.socket_path), options_.repository);
 }

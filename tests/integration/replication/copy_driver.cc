@@ -1,4 +1,4 @@
-// Updates a copy as a holder does, but without a network, and prints the result as JSON.
+// Updates a copy as a history server does, but without a network, and prints the result as JSON.
 //
 // usage: copy-driver COPY [source=REPOSITORY] [KEY=VALUE...]
 #include <fmt/format.h>
@@ -30,7 +30,7 @@ Result<void> drive(const std::string& copy, std::map<std::string, std::string> v
                       .run_directory = values["run"],
                       .max_bytes = static_cast<std::uint64_t>(number("max_bytes")),
                       .reserved_bytes = static_cast<std::uint64_t>(number("reserved")),
-                      .converges = number("converges") != 0,
+                      .is_ha_store = number("is_ha_store") != 0,
                       .turn = std::chrono::milliseconds(number("turn"))};
   const std::string source = values["source"];
   bool has_worked = false;

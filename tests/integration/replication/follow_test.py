@@ -239,12 +239,12 @@ class Following(CopyTest):
         self.host.end_epoch()
         self.host.shut_down()
         self.take_over(self.copy)
-        self.converge(self.host, self.copy, converges=1)
+        self.converge(self.host, self.copy, is_ha_store=1)
         self.assertEqual(len(self.host.earlier()), 1, "the new leader has a gap where this host has records")
         self.assertIn("hunter2", self.host.git("cat-file", "--batch-all-objects", "--batch"),
                       "the diverged epoch was rewound, and not replaced")
         self.copy.redact()
-        self.converge(self.host, self.copy, converges=1)
+        self.converge(self.host, self.copy, is_ha_store=1)
         self.assertFalse(self.host.holds("hunter2"))
 
     def test_standby_keeps_what_the_leader_has_not_copied(self):
@@ -253,7 +253,7 @@ class Following(CopyTest):
         self.converge(standby)
         self.copy.follow(self.host, turn=1)
         self.take_over(self.copy)
-        standby.follow(self.copy, converges=1)
+        standby.follow(self.copy, is_ha_store=1)
         self.assertEqual((self.copy.epochs()[0], standby.epochs()[0]), (3, 1))
         standby.verify()
 

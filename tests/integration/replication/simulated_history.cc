@@ -36,7 +36,7 @@ struct ModelRepository {
   void redact_earlier() {
     if (earlier) std::erase_if(*earlier, [this](const auto& rule) { return rules.contains(rule); });
   }
-  // Has the effect of reconcile() and a fetch, with CopyOptions::converges.
+  // Has the effect of reconcile() and a fetch, with CopyOptions::is_ha_store.
   void follow(const ModelRepository& source) {
     if (seq != 0 && source.last_missing > last_missing) {
       if (!earlier) earlier.emplace();
@@ -195,7 +195,7 @@ class SharerProcess final : public HaRepository, public Etcd {
 
   void trim_journal(const client::HistoryGrant& grant, Seq written) {
     if (!pool_.schedule.ignores_copies) {
-      if (grant.has_unknown_copy) return;
+      if (grant.keeps_whole_journal) return;
       const auto oldest = grant.copies.lower_bound(pool_.journal_start);
       if (oldest != grant.copies.end()) written = std::min(written, *oldest);
     }

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Measures the lag of the copies, and the cost of `mirror` and its workers, in an idle and a busy pool.
+"""Measures the lag of the copies, and the cost of `agent` and its workers, in an idle and a busy pool.
 
 usage: measure_copies.py HOSTS...
 
@@ -23,7 +23,7 @@ MAX_LAG = 15
 
 def usage(host):
     """Returns the CPU seconds of the service and of its finished workers, and the workers' page faults."""
-    fields = Path(f"/proc/{host.services['mirror'].pid}/stat").read_text().rpartition(")")[2].split()
+    fields = Path(f"/proc/{host.services['agent'].pid}/stat").read_text().rpartition(")")[2].split()
     ticks = [int(field) / os.sysconf("SC_CLK_TCK") for field in fields[11:15]]
     return sum(ticks[:2]), sum(ticks[2:]), int(fields[8])
 
@@ -33,7 +33,7 @@ def measure(title, roles, action):
     result = action()
     for (role, host), old in zip(roles.items(), before):
         own, workers, _ = (100 * (b - a) / (time.monotonic() - start) for a, b in zip(old, usage(host)))
-        memory = re.search(r"VmRSS:\s+(\d+)", Path(f"/proc/{host.services['mirror'].pid}/status").read_text())
+        memory = re.search(r"VmRSS:\s+(\d+)", Path(f"/proc/{host.services['agent'].pid}/status").read_text())
         print(f"  {title}, {role}: {own:.1f}% of a core, workers {workers:.1f}%, {int(memory[1]) >> 10} MiB")
     return result
 

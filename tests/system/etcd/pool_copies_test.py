@@ -315,14 +315,14 @@ class Copies(unittest.TestCase):
             note(hung, "never-sent")
 
             def transfers():
-                return [pid for worker in children(hung.services["mirror"].pid) for pid in children(worker)]
+                return [pid for worker in children(hung.services["agent"].pid) for pid in children(worker)]
             wait_until(transfers, "Git hangs")
             [pid] = transfers()
             self.assertNotEqual(run("ps", "-o", "uid=", pid).stdout.strip(), "0")
             note(a, "unaffected", holder)
             self.assertEqual(transfers(), [pid])
             # Unlike the holder's service, which keeps the stream alive, its worker can no longer give up.
-            for worker in children(holder.services["mirror"].pid):
+            for worker in children(holder.services["agent"].pid):
                 run("kill", "-STOP", worker, check=False)
             pool.remove(holder.name)
             wait_until(lambda: has_exited(pid), "the removal has ended the transfer")
@@ -363,7 +363,7 @@ class Copies(unittest.TestCase):
                 blocked.boot()
                 blocked.start()
                 note(hung, "first", good)
-                hung.services["mirror"].send_signal(signal.SIGSTOP)
+                hung.services["agent"].send_signal(signal.SIGSTOP)
                 note(a, "unaffected", good)
                 for text in ("host-a's history on holder-1 is missing", "holder-2 has no space",
                              "host-a's history on holder-3 is missing", "blocked's history on holder-0 is missing"):

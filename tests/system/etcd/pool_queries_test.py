@@ -93,7 +93,7 @@ class Migrations(PoolTest):
         b.write(f"{renamed.guest.home}/name", "new-name")
         catch_up(a, b)
 
-        # A machine that is not a holder fetches only the histories that have the VM.
+        # A machine that is not a history server fetches only the histories that have the VM.
         self.expect(a, "pool copies", 0, "b a current.* c a current.* d a current")
         self.expect(c, "why gone", 0, r"^gone \(dom\d+\) on b was destroyed.*the copy of b is .* old")
         self.assertEqual([path.name for path in c.dir.glob("**/copies/[bd].git")], ["b.git"])
@@ -132,7 +132,7 @@ class Migrations(PoolTest):
         self.expect(a, "why web1", 1, story)
         self.pool.stop_etcd()
         self.expect(a, "why web1", 1, story)
-        a.services["mirror"].send_signal(signal.SIGSTOP)
+        a.services["agent"].send_signal(signal.SIGSTOP)
         self.expect(a, "why web1", 1, story + ".*members of the pool are unknown")
 
 
@@ -225,7 +225,7 @@ class Hosts(PoolTest):
         for command in ("fsck", "status --history", "git log -1"):
             self.expect(a, f"--host b {command}", 0, "the copy of b is .* old")
 
-        # b is not a holder, so only the command itself keeps its copy up to date.
+        # b is not a history server, so only the command itself keeps its copy up to date.
         with Background(VXS, "--config", b.dir / "config", "--host", "a", "log", "-f", "/new",
                         env=b.environment, stdout=subprocess.PIPE, bufsize=0) as follower:
             for value in ("first", "second"):
@@ -244,7 +244,7 @@ class Hosts(PoolTest):
         for host in (a, b):
             self.expect(host, "why web1", 5, r"^web1 \(dom1\) on b~1 was last seen running")
         self.expect(b, "--host b~1 read /aged/day --at aged", 0, "^35 ")
-        self.expect(a, "--host a~1 log", 3, "no reachable holder has an earlier history")
+        self.expect(a, "--host a~1 log", 3, "no reachable history server has an earlier history")
 
 
 if __name__ == "__main__":

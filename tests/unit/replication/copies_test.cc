@@ -63,12 +63,12 @@ TEST(CopyAllowance, CopiesSettleWithinTheLimit) {
   }
 }
 
-TEST(CopyOnDemand, ExpiresOnlyIfAHolderHasEverything) {
+TEST(CopyOnDemand, ExpiresOnlyIfAServerHasEverything) {
   const support::TempDir dir;
   FollowerContext context{"reader", {dir.path() + "/socket", dir.path() + "/copies"}, {}};
   const std::string copy = context.paths.copy("dead");
   std::filesystem::create_directories(copy + "/vxenstored/earlier/1");
-  const CopyPolicy policy{.holders = {{.name = "holder", .address = {}}}};
+  const CopyPolicy policy{.servers = {{.name = "holder", .address = {}}}};
   const auto survives = [&](std::chrono::minutes unused, const CopyEntry& held) {
     CopyPlan plan{.policy = policy, .survey = {.policy = policy}};
     plan.survey.inventories.emplace("holder", Inventory{{"dead", held}});

@@ -300,7 +300,7 @@ TEST_F(PoolLock, OverrideExposesBothWritersAndProtectsTheSurvivor) {
 
 TEST_F(PoolLock, OverrideRespectsAListedHolderWhileNewLocksAreBlocked) {
   ASSERT_EQ(a.attach(), "");
-  etcd.keys().erase(kEpochKey);
+  etcd.keys().erase(kGenerationKey);
   EXPECT_THAT(b.attach(kOverride), HasSubstr("in use by web1 on a"));
   EXPECT_EQ(b.attach(with(&Attachment::override_unavailable, web1(2, "other"))), "");
   ASSERT_TRUE(a.save());
@@ -423,11 +423,11 @@ TEST_F(PoolLock, InterruptedRestoreLeavesTheLockSaved) {
   EXPECT_EQ(a.attach(kRestore), "");
 }
 
-TEST_F(PoolLock, ReleasedImageStaysInvalidInANewEpoch) {
+TEST_F(PoolLock, ReleasedImageStaysInvalidInANewGeneration) {
   ASSERT_EQ(a.attach(), "");
   ASSERT_TRUE(a.save());
   EXPECT_EQ(b.release(a.while_alive("web1")), "");
-  etcd.keys().erase(kEpochKey);
+  etcd.keys().erase(kGenerationKey);
   sync_all();
   EXPECT_THAT(a.attach(kRestore), HasSubstr("may have changed"));
   a.link.is_cut = true;
@@ -500,11 +500,11 @@ TEST_F(PoolLock, ForcedClusterIsDetectedEvenAfterItHasGrown) {
   expect_recovery();
 }
 
-TEST_F(PoolLock, DeletingTheEpochBlocksNewLocks) {
+TEST_F(PoolLock, DeletingTheGenerationBlocksNewLocks) {
   const FakeEtcd backup = etcd;
   ASSERT_EQ(a.attach(), "");
   etcd = backup;
-  etcd.keys().erase(kEpochKey);
+  etcd.keys().erase(kGenerationKey);
   expect_recovery();
 }
 
@@ -538,7 +538,7 @@ TEST_F(PoolLock, RecoveryReinstatesSavedLocksAndEndsWithoutADeadHost) {
   etcd = backup;
   EXPECT_EQ(a.sync() + b.sync(), "");
   EXPECT_EQ(b.release({.host = "c"}), "");
-  EXPECT_EQ(c.sync(), "") << "the late host must not start another epoch";
+  EXPECT_EQ(c.sync(), "") << "the late host must not start another generation";
   EXPECT_EQ(a.attach(kRestore), "");
 }
 
@@ -571,12 +571,12 @@ TEST_F(PoolLock, LateHeartbeatOfAnEarlierBootKeepsItsLocksUntilTheyAreReleased) 
 TEST_F(PoolLock, RejoinIsNoRestoreAndReportsOnlyTheDisksInUse) {
   ASSERT_EQ(a.attach() + a.attach(web1(2, "running")), "");
   ASSERT_TRUE(a.save());
-  const std::string epoch = etcd.keys().at(kEpochKey).value;
+  const std::string generation = etcd.keys().at(kGenerationKey).value;
   // A release that the pool does not list.
   (void)etcd.commit({.deleted_prefixes = {kLockPrefix}});
   remove_and_add("a");
   EXPECT_EQ(a.sync(), "");
-  EXPECT_EQ(etcd.keys().at(kEpochKey).value, epoch);
+  EXPECT_EQ(etcd.keys().at(kGenerationKey).value, generation);
   EXPECT_EQ(holders(), "a");
   EXPECT_THAT(a.attach(kRestore), HasSubstr("may have changed"));
 }
@@ -797,7 +797,7 @@ class PoolLockModel : public PoolLock {
     if (choice == 21) backup = etcd;
     if (choice == 22 && restores_etcd) {
       etcd = backup;
-      etcd.keys().erase(kEpochKey);
+      etcd.keys().erase(kGenerationKey);
       for (Node* const other : {&a, &b, &c}) other->link.delayed = {};
     }
     if (choice == 23 && restores_etcd) release(node);

@@ -1,4 +1,4 @@
-// Unit tests of Leader, Mirror and Bootstrap, using an in-memory etcd that replies immediately.
+// Unit tests of Leader, Agent and Bootstrap, using an in-memory etcd that replies immediately.
 // Also tests the leader key format and the linearizability checker.
 #include "replication/ha/leader.hh"
 
@@ -298,12 +298,12 @@ TEST_F(LeaderTest, RejectsUnknownKeyFormatAndLeavesItUnchanged) {
     etcd_.keys().erase(leader_key_name("s"));
     put(name, "format=3 host=a id=1 term=1 state=resigned");
     const auto revision = etcd_.read({.from = name})->revision;
-    Mirror mirror(b_.options());
+    Agent agent(b_.options());
     Bootstrap bootstrap(b_.env, b_.options(), 1);
     b_.start();
     run({&b_}, 2 * kTtl);
     for (const std::string& message :
-         {b_.run(mirror, kTtl).value_or(""), b_.run(bootstrap, kTtl).value_or(""),
+         {b_.run(agent, kTtl).value_or(""), b_.run(bootstrap, kTtl).value_or(""),
           b_.leader->obstacle()}) {
       EXPECT_THAT(message, HasSubstr("unsupported format of store 's'"));
     }
@@ -577,41 +577,40 @@ TEST_F(LeaderTest, HandsOverToNamedSuccessorOrElseToAnyMember) {
   EXPECT_TRUE(b_.leader->is_active());
 }
 
-TEST_F(LeaderTest, MirrorCannotUseNameOfHaStore) {
-  Mirror mirror(b_.options());
-  EXPECT_THAT(b_.run(mirror, kTtl).value_or(""), HasSubstr("as an HA store: choose another name"));
+TEST_F(LeaderTest, AgentCannotUseNameOfHaStore) {
+  Agent agent(b_.options());
+  EXPECT_THAT(b_.run(agent, kTtl).value_or(""), HasSubstr("as an HA store: choose another name"));
 }
 
-TEST_F(LeaderTest, MirrorDeletesOldJournalAndCommitsQueuedChanges) {
-  std::optional<Mirror> mirror;
+TEST_F(LeaderTest, AgentDeletesOldJournalAndCommitsQueuedChanges) {
+  std::optional<Agent> agent;
   const auto start = [&] {
     ReplicatorOptions options = b_.options();
     options.store = "b";
-    mirror.emplace(options);
-    EXPECT_EQ(b_.run(*mirror, milliseconds(50)), std::nullopt);
-    ASSERT_TRUE(mirror->is_active());
+    agent.emplace(options);
+    EXPECT_EQ(b_.run(*agent, milliseconds(50)), std::nullopt);
+    ASSERT_TRUE(agent->is_active());
   };
   const auto value = [&](const std::string& key) { return etcd_.read({.from = key})->keys; };
   const std::string chunk = "/vxs/store/b/journal/segment-0000000001/0000000000";
   ASSERT_EQ(etcd_.commit({.puts = {{chunk, "secret"}}}).error, "");
   start();
   EXPECT_TRUE(value(chunk).empty());
-  mirror->queue_changes({.deleted_prefixes = {}, .puts = {{"/x", "1"}, {"/y", "2"}}});
-  mirror->resign();
-  EXPECT_EQ(b_.run(*mirror, milliseconds(50)), "exited");
+  agent->queue_changes({.deleted_prefixes = {}, .puts = {{"/x", "1"}, {"/y", "2"}}});
+  agent->resign();
+  EXPECT_EQ(b_.run(*agent, milliseconds(50)), "exited");
   EXPECT_EQ(value("/x").at(0).value, "1");
 
   start();
-  mirror->queue_changes({.deleted_prefixes = {"/x"}, .puts = {}});
-  EXPECT_TRUE(mirror->has_queued_changes());
-  EXPECT_EQ(b_.run(*mirror, milliseconds(5)), std::nullopt);
-  EXPECT_FALSE(mirror->has_queued_changes());
+  agent->queue_changes({.deleted_prefixes = {"/x"}, .puts = {}});
+  EXPECT_TRUE(agent->has_queued_changes());
+  EXPECT_EQ(b_.run(*agent, milliseconds(5)), std::nullopt);
+  EXPECT_FALSE(agent->has_queued_changes());
   EXPECT_TRUE(value("/x").empty());
   EXPECT_EQ(value("/y").size(), 1u);
-  const auto heartbeat = mirror->key().heartbeat;
-  EXPECT_EQ(b_.run(*mirror, kTtl), std::nullopt);
-  EXPECT_THAT(mirror->key().heartbeat - heartbeat,
-              testing::AllOf(testing::Ge(5u), testing::Le(7u)));
+  const auto heartbeat = agent->key().heartbeat;
+  EXPECT_EQ(b_.run(*agent, kTtl), std::nullopt);
+  EXPECT_THAT(agent->key().heartbeat - heartbeat, testing::AllOf(testing::Ge(5u), testing::Le(7u)));
 }
 
 // --- Membership and reachability

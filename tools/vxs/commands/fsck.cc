@@ -37,12 +37,12 @@ class ProblemReporter {
 
   void add(std::string_view component, const reader::Finding& finding) {
     if (++problem_count_ > kMaxPrinted) return;
-    const std::string advice =
-        with_source(context_.common,
-                    context_.source.copy() ? "the damage may be only in this machine's copy; "
-                                             "repeat the check on another holder, or run 'vxs fsck'"
-                                           : finding.advice,
-                    advice_subject_);
+    const std::string advice = with_source(
+        context_.common,
+        context_.source.copy() ? "the damage may be only in this machine's copy; "
+                                 "repeat the check on another history server, or run 'vxs fsck'"
+                               : finding.advice,
+        advice_subject_);
     if (context_.json()) {
       context_.out.write(json_line(
           "fsck_problem",

@@ -162,14 +162,14 @@ Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
 Result<Verdict> explain_vm_in_pool(Context& context, const Result<Investigator>& local,
                                    WhyOptions options, const std::set<DomId>& zombies) {
   const VmSearch search = VXS_TRY(search_pool(context, local, options.vm, options.at));
-  if (search.stays.empty()) {
+  if (search.instances.empty()) {
     write_itinerary(context, {}, search);
     if (local) return explain_vm(context, *local, options, zombies);  // reports the usual error
     if (search.copies.empty()) return tl::unexpected(local.error());
     return not_found(fmt::format("cannot find VM '{}' on the other hosts", options.vm));
   }
-  const Itinerary itinerary = build_itinerary(search.stays);
-  const Stay& subject = *itinerary.subject;
+  const Itinerary itinerary = build_itinerary(search.instances);
+  const HostedInstance& subject = *itinerary.subject;
   options.vm = subject.operand;
   Verdict verdict = Verdict::kUnknown;
   if (subject.copy) {

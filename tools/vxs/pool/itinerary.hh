@@ -14,7 +14,7 @@
 namespace vxs::tools {
 
 /// One domain instance on one host.
-struct Stay {
+struct HostedInstance {
   std::string host;
   std::optional<HistoryCopy> copy;  ///< nullopt for this host
   std::string operand;              ///< Selects the domain in the history of `host`.
@@ -30,20 +30,20 @@ struct Stay {
 };
 
 struct ItineraryEvent {
-  const Stay* stay = nullptr;
+  const HostedInstance* hosted = nullptr;
   std::string_view kind;                ///< See "itinerary" in docs/schema.
   std::optional<std::int64_t> time_us;  ///< By this machine's clock.
   std::string message;                  ///< Not escaped.
 };
 
 struct Itinerary {
-  const Stay* subject = nullptr;  ///< The domain that the user most probably means.
+  const HostedInstance* subject = nullptr;  ///< The domain that the user most probably means.
   /// The events of the subject's VM in order, and then the other VMs that had its name.
   std::vector<ItineraryEvent> events;
 };
 
-/// Domains belong to one VM if they have the same UUID. The result points into `stays`, which must
-/// not be empty.
-[[nodiscard]] Itinerary build_itinerary(const std::vector<Stay>& stays);
+/// Domains belong to one VM if they have the same UUID. The result points into `instances`, which
+/// must not be empty.
+[[nodiscard]] Itinerary build_itinerary(const std::vector<HostedInstance>& instances);
 
 }  // namespace vxs::tools

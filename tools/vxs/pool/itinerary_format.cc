@@ -16,7 +16,7 @@ namespace {
 
 bool has_left_host(const Itinerary& itinerary) {
   return std::ranges::any_of(itinerary.events, [](const ItineraryEvent& event) {
-    return event.kind == "departure" || (event.stay->copy && event.kind != "namesake");
+    return event.kind == "departure" || (event.hosted->copy && event.kind != "namesake");
   });
 }
 
@@ -25,7 +25,7 @@ std::vector<std::string> itinerary_notes(const Itinerary& itinerary, const VmSea
   std::vector<std::string> notes;
   std::vector<std::int64_t> other_ages;
   for (const auto& [host, copy] : search.copies) {
-    if (std::ranges::count(search.stays, host, &Stay::host) != 0 ||
+    if (std::ranges::count(search.instances, host, &HostedInstance::host) != 0 ||
         (!copy.is_earlier() && (copy.is_stale() || !copy.record.is_complete))) {
       notes.push_back(copy.describe());
     } else if (!copy.is_stale() && !search.unseen.contains(host)) {
@@ -54,11 +54,11 @@ Json itinerary_json(const Itinerary& itinerary, const VmSearch& search,
                     const std::vector<std::string>& notes) {
   Json json{{"host", itinerary.subject == nullptr ? Json() : Json(itinerary.subject->host)}};
   for (const char* const key : {"events", "unseen_hosts", "notes"}) json[key] = Json::array();
-  for (const auto& [stay, kind, time_us, message] : itinerary.events) {
+  for (const auto& [hosted, kind, time_us, message] : itinerary.events) {
     Json event{{"kind", kind},
                {"time", time_us ? Json(reader::format_utc_time(*time_us)) : Json()},
-               {"host", stay->host},
-               {"instance", stay->vm().operand_of(stay->vm().domid)}};
+               {"host", hosted->host},
+               {"instance", hosted->vm().operand_of(hosted->vm().domid)}};
     add_bytes(event, "message", message);
     json["events"].push_back(std::move(event));
   }
@@ -78,7 +78,8 @@ void write_itinerary(const Context& context, const Itinerary& itinerary, const V
     for (const auto& [host, copy] : search.copies) out.write(copy.json_note());
     return;
   }
-  if (const Stay* const subject = itinerary.subject; subject != nullptr && subject->copy) {
+  if (const HostedInstance* const subject = itinerary.subject;
+      subject != nullptr && subject->copy) {
     CommonOptions remote = context.common;
     remote.host = subject->host;
     notes.insert(notes.begin(),
@@ -87,7 +88,7 @@ void write_itinerary(const Context& context, const Itinerary& itinerary, const V
   }
   const bool lists_events = has_left_host(itinerary);
   if (lists_events) out.write(Colour::kBold, "\nAcross the pool:\n");
-  for (const auto& [stay, kind, time_us, message] : itinerary.events) {
+  for (const auto& [hosted, kind, time_us, message] : itinerary.events) {
     if (kind == "namesake") {
       notes.insert(notes.begin(), message);
     } else if (lists_events) {

@@ -28,10 +28,10 @@ using SearchClock = std::chrono::steady_clock;
 using Names = std::set<std::string>;
 
 constexpr const char* kStillFetching = "the history has not arrived yet; try again shortly";
-constexpr std::size_t kMaxStaysPerHost = 12;
+constexpr std::size_t kMaxInstancesPerHost = 12;
 constexpr std::size_t kMaxVmNames = 8;
 constexpr std::size_t kMaxReleasesRead = 1000, kMaxReleasesShown = 4;  ///< Per host.
-/// Limits the histories that one reply of a holder causes to be fetched.
+/// Limits the histories that one reply of a history server causes to be fetched.
 constexpr std::size_t kMaxNewCopies = 8;
 /// The wait for a reply without which there is still an answer, and the wait for a first fetch.
 constexpr std::chrono::seconds kShortPoolWait{3}, kLongPoolWait{120};
@@ -74,8 +74,9 @@ Names hosts_listing_vm(std::vector<std::string> pool_command, const Names& names
   return hosts;
 }
 
-/// Returns the newest records of `vxs pool release` in a history that concern one of `stays`.
-Result<Names> read_releases(const std::string& directory, const std::vector<Stay>& stays) {
+/// Returns the newest records of `vxs pool release` in a history that concern one of `instances`.
+Result<Names> read_releases(const std::string& directory,
+                            const std::vector<HostedInstance>& instances) {
   const auto repository =
       VXS_TRY(reader::Repository::open(directory, reader::Repository::Index::kTrusted));
   const auto head = VXS_TRY(repository.main_head());
@@ -97,7 +98,8 @@ Result<Names> read_releases(const std::string& directory, const std::vector<Stay
     std::string_view rest = std::string_view(record).substr(record.rfind(" uuid=") + 1);
     if (!consume_prefix(rest, "uuid=")) continue;
     const std::string_view uuid = consume_until(rest, ' ');
-    if (std::ranges::any_of(stays, [&](const Stay& stay) { return stay.vm().uuid == uuid; }))
+    if (std::ranges::any_of(instances,
+                            [&](const HostedInstance& hosted) { return hosted.vm().uuid == uuid; }))
       records.insert(record);
     if (records.size() == kMaxReleasesShown) break;
   }
@@ -120,27 +122,29 @@ class PoolSearcher {
     if (!local_) result_.unseen[own_name_] = local_.error().message;
     VXS_TRY(search_histories());
     // Every host has a dom0 of the same name.
-    if (!result_.stays.empty() && result_.stays.front().vm().domid == 0) return std::move(result_);
+    if (!result_.instances.empty() && result_.instances.front().vm().domid == 0)
+      return std::move(result_);
     list_hosts();
     auto held = paths_.hosts();
     if (unread_.erase(own_earlier_name()) != 0) held.push_back(own_name_);
     obtain({held.begin(), held.end()});
     VXS_TRY(search_histories());
-    VXS_TRY(ask_holders());
+    VXS_TRY(ask_servers());
     if (revision_.empty() && !is_located() && may_be_elsewhere()) {
-      // The VM list is more recent than a holder's copies, and includes hosts that share nothing.
+      // The VM list is more recent than a history server's copies, and includes hosts that share
+      // nothing.
       Names listed = hosts_listing_vm(pool_command, names_);
       if (!result_.unseen.contains(own_name_)) listed.erase(own_name_);
       requested_.insert(own_name_);
       obtain(listed);
       VXS_TRY(search_histories());
-      VXS_TRY(ask_holders());
+      VXS_TRY(ask_servers());
       for (const std::string& host : listed) {
         // The VM may have been started again after the end of a stale copy.
-        const auto explains_entry = [&host](const Stay& stay) {
-          return stay.host == host && (!stay.vm().ended_at || !stay.is_stale());
+        const auto explains_entry = [&host](const HostedInstance& hosted) {
+          return hosted.host == host && (!hosted.vm().ended_at || !hosted.is_stale());
         };
-        if (std::ranges::any_of(result_.stays, explains_entry)) continue;
+        if (std::ranges::any_of(result_.instances, explains_entry)) continue;
         result_.is_listed_elsewhere = true;
         result_.notes.push_back(
             fmt::format("the VM list shows this VM on {}, where it may be running; if that host is "
@@ -149,9 +153,9 @@ class PoolSearcher {
       }
     }
     for (const std::string& host : unread_) {
-      if (!holder_error_.empty()) result_.unseen[host] = holder_error_;
+      if (!server_error_.empty()) result_.unseen[host] = server_error_;
     }
-    if (revision_.empty() && !result_.stays.empty()) note_releases();
+    if (revision_.empty() && !result_.instances.empty()) note_releases();
     return std::move(result_);
   }
 
@@ -159,7 +163,8 @@ class PoolSearcher {
   /// A release is in the history of the host on which the administrator ran it.
   void note_releases() {
     const auto note = [this](const std::string& directory) {
-      for (const std::string& record : read_releases(directory, result_.stays).value_or(Names()))
+      for (const std::string& record :
+           read_releases(directory, result_.instances).value_or(Names()))
         result_.notes.push_back("a disk lock was released by force: " + record);
     };
     if (const auto own = context_.source.location()) note(own->history_dir);
@@ -170,30 +175,38 @@ class PoolSearcher {
   [[nodiscard]] std::string own_earlier_name() const { return own_name_ + "~1"; }
 
   [[nodiscard]] bool is_located() const {
-    return std::ranges::any_of(
-        result_.stays, [](const Stay& stay) { return stay.holds_vm() && !stay.is_stale(); });
+    return std::ranges::any_of(result_.instances, [](const HostedInstance& hosted) {
+      return hosted.holds_vm() && !hosted.is_stale();
+    });
   }
 
   [[nodiscard]] bool may_be_elsewhere() const {
-    const auto has_left = [](const Stay& stay) { return stay.vm().migrated_out_at.has_value(); };
+    const auto has_left = [](const HostedInstance& hosted) {
+      return hosted.vm().migrated_out_at.has_value();
+    };
     const auto is_behind = [](const auto& entry) {
       return entry.second.is_stale() && !entry.second.is_earlier();
     };
     return std::ranges::any_of(result_.copies, is_behind) || !unread_.empty() ||
            !result_.unseen.empty() || !result_.notes.empty() ||
-           std::ranges::all_of(result_.stays, has_left);
+           std::ranges::all_of(result_.instances, has_left);
   }
 
   /// Returns the wait for a reply that may lead to a history of which there is no copy here.
   [[nodiscard]] std::chrono::seconds patience() const {
-    const bool has_started_here = std::ranges::any_of(result_.stays, [](const Stay& stay) {
-      return !stay.copy && !stay.vm().migrated_in_at && !stay.vm().migrated_out_at;
-    });
-    const auto is_arrival = [](const Stay& stay) { return stay.vm().migrated_in_at.has_value(); };
-    const bool is_complete = is_located() && std::ranges::none_of(result_.stays, is_arrival);
+    const bool has_started_here =
+        std::ranges::any_of(result_.instances, [](const HostedInstance& hosted) {
+          return !hosted.copy && !hosted.vm().migrated_in_at && !hosted.vm().migrated_out_at;
+        });
+    const auto is_arrival = [](const HostedInstance& hosted) {
+      return hosted.vm().migrated_in_at.has_value();
+    };
+    const bool is_complete = is_located() && std::ranges::none_of(result_.instances, is_arrival);
     if (has_started_here || is_complete) return kShortPoolWait;
-    const auto is_here = [](const Stay& stay) { return !stay.copy && stay.holds_vm(); };
-    return std::ranges::any_of(result_.stays, is_here) ? kOriginWait : kLongPoolWait;
+    const auto is_here = [](const HostedInstance& hosted) {
+      return !hosted.copy && hosted.holds_vm();
+    };
+    return std::ranges::any_of(result_.instances, is_here) ? kOriginWait : kLongPoolWait;
   }
 
   void list_hosts() {
@@ -249,23 +262,23 @@ class PoolSearcher {
       result_.copies.emplace(earlier.host, earlier);
   }
 
-  Result<void> ask_holders() {
-    while (!unread_.empty() && holder_error_.empty() && asked_ != names_) {
+  Result<void> ask_servers() {
+    while (!unread_.empty() && server_error_.empty() && asked_ != names_) {
       const std::string name = *std::ranges::find_if(
           names_, [this](const std::string& each) { return !asked_.contains(each); });
       asked_.insert(name);
       auto reply =
           start_detached([paths = paths_, name] { return client::hosts_without_vm(paths, name); });
       if (reply.wait_for(patience()) != std::future_status::ready) {
-        holder_error_ = "no holder of the copies replied in time";
+        server_error_ = "no history server of the copies replied in time";
       } else if (const auto without = reply.get(); !without) {
-        holder_error_ = without.error().text();
+        server_error_ = without.error().text();
       } else {
         Names candidates = unread_;
         for (const std::string& host : *without) candidates.erase(host);
         if (candidates.size() > kMaxNewCopies) {
-          holder_error_ =
-              "too many histories to fetch; use --host, or run this command on a holder";
+          server_error_ =
+              "too many histories to fetch; use --host, or run this command on a history server";
           break;
         }
         obtain(candidates);
@@ -295,7 +308,7 @@ class PoolSearcher {
   Result<void> settle(const std::string& host, const Result<void>& searched) {
     if (searched) return {};
     const Error& error = searched.error();
-    if (error.kind == Error::Kind::kInvalid && result_.stays.empty()) {
+    if (error.kind == Error::Kind::kInvalid && result_.instances.empty()) {
       if (host == own_name_) return searched;
       return invalid(error.message + " on " + host, error.hint + ", with --host " + host);
     }
@@ -311,8 +324,8 @@ class PoolSearcher {
         const auto newest = investigator.find(text);
         if (!newest && newest.error().kind == Error::Kind::kNotFound) continue;
         if (newest) {
-          add_stay(name == operand_, {host, copy, text, newest->first_seq, newest->diagnosis});
-        } else if (newest.error().kind == Error::Kind::kInvalid && !result_.stays.empty() &&
+          add_instance(name == operand_, {host, copy, text, newest->first_seq, newest->diagnosis});
+        } else if (newest.error().kind == Error::Kind::kInvalid && !result_.instances.empty() &&
                    !xen::is_uuid(text)) {
           // XAPI allows duplicate names. The UUID of a known domain selects among them.
           result_.notes.push_back(fmt::format("{} on {}", newest.error().message, host));
@@ -324,13 +337,13 @@ class PoolSearcher {
         const auto visit = [&](const Instance& instance) -> Result<bool> {
           const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
           if (vm.first_name != text && without_migration_suffix(vm.name) != text) return true;
-          if (++count <= kMaxStaysPerHost) {
-            add_stay(newest && name == operand_,
-                     {host, copy, vm.operand_of(vm.domid), instance.first_seq, instance.diagnosis});
+          if (++count <= kMaxInstancesPerHost) {
+            add_instance(newest && name == operand_, {host, copy, vm.operand_of(vm.domid),
+                                                      instance.first_seq, instance.diagnosis});
           } else {
             result_.truncated.insert(host);
           }
-          return count <= kMaxStaysPerHost;
+          return count <= kMaxInstancesPerHost;
         };
         VXS_TRY(investigator.for_each({.name = text}, false, visit));
       }
@@ -339,10 +352,10 @@ class PoolSearcher {
   }
 
   /// Unless `is_wanted`, adds only a domain with a known UUID, because names are not unique.
-  void add_stay(bool is_wanted, Stay stay) {
-    const diagnosis::Lifecycle& vm = stay.vm();
-    for (const Stay& known : result_.stays) {
-      if (known.host == stay.host && known.first_seq == stay.first_seq &&
+  void add_instance(bool is_wanted, HostedInstance hosted) {
+    const diagnosis::Lifecycle& vm = hosted.vm();
+    for (const HostedInstance& known : result_.instances) {
+      if (known.host == hosted.host && known.first_seq == hosted.first_seq &&
           known.vm().domid == vm.domid)
         return;
       is_wanted = is_wanted || (!vm.uuid.empty() && known.vm().uuid == vm.uuid);
@@ -352,7 +365,7 @@ class PoolSearcher {
       const std::string other = without_migration_suffix(each);
       if (reader::is_vm_name_or_uuid(other) && names_.size() < kMaxVmNames) names_.insert(other);
     }
-    result_.stays.push_back(std::move(stay));
+    result_.instances.push_back(std::move(hosted));
   }
 
   const Context& context_;
@@ -360,12 +373,12 @@ class PoolSearcher {
   std::string own_name_;
   client::CopyPaths paths_;
   std::string revision_;
-  Names names_, asked_;  ///< Of the VM, and those that a holder has searched for.
+  Names names_, asked_;  ///< Of the VM, and those that a history server has searched for.
   std::string operand_ = *names_.begin();
   std::map<std::string, Names> searched_;  ///< By host.
   Names unread_, requested_;               ///< Hosts.
   bool is_service_hung_ = false;
-  std::string holder_error_;
+  std::string server_error_;
   VmSearch result_;
 };
 

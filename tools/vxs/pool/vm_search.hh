@@ -1,8 +1,8 @@
 // Finds the domains of a VM in the histories of all hosts of a pool.
 //
 // A migration keeps the VM's name, and names are indexed, so the search follows names. A history of
-// which this machine has no copy is fetched only if a holder or the VM list suggests that it has
-// the VM.
+// which this machine has no copy is fetched only if a history server or the VM list suggests that
+// it has the VM.
 #pragma once
 
 #include <functional>
@@ -20,11 +20,11 @@
 namespace vxs::tools {
 
 struct VmSearch {
-  std::vector<Stay> stays;                    ///< The newest few of each host.
+  std::vector<HostedInstance> instances;      ///< The newest few of each host.
   std::map<std::string, HistoryCopy> copies;  ///< Those that were read, by host.
   std::map<std::string, std::string> unseen;  ///< The hosts that were not searched, with the cause.
-  std::set<std::string> truncated;            ///< The hosts that had more domains than `stays` has.
-  std::vector<std::string> notes;             ///< Other limits of the result.
+  std::set<std::string> truncated;   ///< The hosts that had more domains than `instances` has.
+  std::vector<std::string> notes;    ///< Other limits of the result.
   bool is_listed_elsewhere = false;  ///< The VM list has the VM on a host whose history does not.
 };
 

@@ -231,7 +231,7 @@ class OutputTest(unittest.TestCase):
             self.vxs("status")
             etcd.etcdctl("put", "/vxs/pool/member/host-b", "address=127.0.0.1:1")
             copies = [REPLICATE, *options, "pool", "copies"]
-            run(*copies, "--holders", "host-a")
+            run(*copies, "--servers", "host-a")
             wait_until(lambda: "absent" in run(*copies, check=False).stdout, "the copy is listed")
             self.vxs("pool", "copies", options=options)
         # This host has no Xen, so add a VM by hand now that the agent has stopped.

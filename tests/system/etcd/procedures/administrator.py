@@ -354,7 +354,7 @@ class Administrator:
             case ["xl", "restore"]:
                 return [partial(self._resume_and_stop, vm, name) for name in sorted(named & model.on)
                         for vm, image in model.images_on(name).items() if vm in message and not image.is_stale]
-            case ["vxs", "pool", "copies", "--holders", *_]:
+            case ["vxs", "pool", "copies", "--servers", *_]:
                 return []  # This pool keeps its default holders. pool_copies_test.py changes them.
             case ["journalctl" | "power" | "--already-fenced", *_] | ["xl", "list"] | ["etcdctl", "put" | "del", *_]:
                 return []  # These only inspect, accompany other advice, or apply to an external etcd.
