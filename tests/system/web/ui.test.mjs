@@ -219,6 +219,7 @@ testTask('groups writers by command or process, and flags a noisy guest', '', as
   await input.open(page.locator('#views a:has-text("Writers")').first());
   await waitForText('.writers .legend', '▲ a guest that writes');
   assert.match(await waitForText('tbody tr', 'web2'), /web2 \(dom3\)\s+20\d\s+▲ [12]\d/);
+  await waitForText('tbody td:first-child', /^xl/); // A slow query shows its rows as they arrive.
   assert.deepEqual(await page.locator('tbody td:first-child', { hasText: /^xl/ }).allInnerTexts(), [
     'xl',
   ]);
