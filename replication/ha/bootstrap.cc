@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "replication/ha/journal_formats.hh"
 #include "store/state/seq_jump.hh"
 
 namespace vxs::replication {
@@ -52,7 +51,7 @@ Result<void> Bootstrap::try_to_acquire(const KeyPoller& poller) {
   }
   LeaderKey first = next_term_key(LeaderKey::State::kUploading);
   first.seq = seq_;
-  first.journal_format = JournalFormats().current;
+  first.journal_format = kJournalFormat;
   Lineage lineage{.terms = {{first.term, first.id, seq_}}};
   // Creating a missing store must not supersede a newer state that the members have witnessed.
   if (previous) {

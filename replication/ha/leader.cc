@@ -19,11 +19,9 @@ constexpr Time kUnreachableMemory = std::chrono::minutes(10);
 
 }  // namespace
 
-Leader::Leader(Env& env, ReplicatorOptions replicator, Lineage witnessed, Seq local_seq,
-               JournalFormats formats)
+Leader::Leader(Env& env, ReplicatorOptions replicator, Lineage witnessed, Seq local_seq)
     : Replicator(std::move(replicator)),
       env_(env),
-      formats_(std::move(formats)),
       phase_(Standby{KeyPoller(options())}),
       local_{options().last_written, local_seq},
       witnessed_(std::move(witnessed)) {
@@ -229,7 +227,7 @@ Action Leader::act(Serving& serving, Time now) {
 /// journal format, before the daemon can write in that format.
 Action Leader::send_as_serving(Batch batch) {
   LeaderKey next = next_key(LeaderKey::State::kServing, batch.seq);
-  next.journal_format = formats_.current;
+  next.journal_format = kJournalFormat;
   next.address = own_address().value_or("");
   std::optional<Lineage> lineage;
   if (key().state != next.state) {

@@ -19,7 +19,6 @@
 #include <vector>
 
 #include "replication/ha/journal/journal_restorer.hh"
-#include "replication/ha/journal_formats.hh"
 #include "replication/ha/journal_upload.hh"
 #include "replication/ha/reachability.hh"
 #include "replication/pool/key_poller.hh"
@@ -38,8 +37,7 @@ class Leader final : public Replicator {
  public:
   /// `witnessed` is the result of witnessed() that an earlier process saved. `local_seq` is the
   /// last sequence number in the journal directory, or 0. `env` must outlive this object.
-  Leader(Env& env, ReplicatorOptions replicator, Lineage witnessed, Seq local_seq,
-         JournalFormats formats = {});
+  Leader(Env& env, ReplicatorOptions replicator, Lineage witnessed, Seq local_seq);
 
   /// Completes an Install action.
   void on_installed();
@@ -199,7 +197,6 @@ class Leader final : public Replicator {
   [[nodiscard]] StepDown end_term(std::string reason);
 
   Env& env_;
-  const JournalFormats formats_;
   Phase phase_;
   Membership membership_;
   LocalJournal local_;

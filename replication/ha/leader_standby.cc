@@ -48,11 +48,13 @@ void Leader::evaluate_key(Standby& standby, Time sent_at, Time now, const Page& 
 /// Returns the reason why this member must leave the leadership to others, or "".
 std::string Leader::find_obstacle(const StoreState& state, Time now) const {
   if (const auto address = own_address(); !address) return address.error().text();
-  if (state.key && !formats_.can_read(state.key->journal_format)) {
+  // A store that has never been served has no format.
+  const std::string format = state.key ? state.key->journal_format : "";
+  if (!format.empty() && format != kJournalFormat) {
     return fmt::format(
         "unsupported journal format {} of store '{}' (expected {}): upgrade vxenstored on this "
         "host",
-        protocol::escaped(state.key->journal_format), options().store, formats_.current);
+        protocol::escaped(format), options().store, kJournalFormat);
   }
   return now < backoff_.until ? backoff_.failure : std::string();
 }
@@ -63,8 +65,6 @@ bool Leader::has_turn(const KeyPoller& poller, Time now) const {
   if (!current) return now >= backoff_.until;
   if (current->state == LeaderKey::State::kUploading) return false;
   if (current->successor == options().host) return true;
-  // Keep the old format, which every member can serve, while a member that writes it is running.
-  if (formats_.upgrades(current->journal_format) && !poller.has_expired(2)) return false;
   if (is_yielding_ && !poller.has_expired(is_released(current->state) ? 1 : 2)) return false;
   return now >= backoff_.until;
 }

@@ -13,9 +13,16 @@
 #include "protocol/ids.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
+#include "store/journal/format/checkpoint_format.hh"
 #include "store/journal/format/segment_format.hh"
 
 namespace vxs::replication {
+
+/// The value of LeaderKey::journal_format: "<segment version>.<checkpoint version>".
+inline constexpr const char* kJournalFormat = "4.1";
+static_assert(store::kJournalVersion == 4 && store::kCheckpointVersion == 1,
+              "An HA store's journal outlives every upgrade: see 'Format upgrades' in "
+              "docs/explanation/replication.md.");
 
 /// Maximum size of a chunk. etcd rejects transactions larger than 1.5 MiB, and large transactions
 /// delay its other clients.

@@ -44,7 +44,7 @@ struct Host {
   void start(const ReplicatorOptions& replicator) {
     const Lineage witnessed =
         *parse_lineage(format_lineage(leader ? leader->witnessed() : Lineage()));
-    leader.emplace(env, replicator, witnessed, *last_seq(env, "/d"), formats);
+    leader.emplace(env, replicator, witnessed, *last_seq(env, "/d"));
   }
   // Only the state directory survives a reboot.
   void reboot() {
@@ -94,7 +94,6 @@ struct Host {
   JournalBuilder journal{env, "/d"};
   std::optional<LeaderKey> leader_marker;
   std::optional<Leader> leader;
-  JournalFormats formats;
   std::function<Result<Page>(const ReadRequest&)> read_journal;  // replaces etcd if set
   std::string step_down_reason;
   Time now = milliseconds(100'000);
@@ -311,28 +310,7 @@ TEST_F(LeaderTest, RejectsUnknownKeyFormatAndLeavesItUnchanged) {
   }
 }
 
-TEST_F(LeaderTest, RollingUpgradeChangesFormatOnlyWhenNoOldMemberCanLead) {
-  const std::string old_format = a_.formats.current;
-  start_standbys();
-  const auto upgrade = [&](Host& host) {
-    host.leader->resign();
-    ASSERT_EQ(host.run(kTtl), "exited");
-    host.formats = {.current = "99.1", .older = {old_format}};
-    host.start();
-    run_all(3 * kTtl);
-  };
-  upgrade(a_);
-  upgrade(b_);
-  write(c_, "old format");
-  EXPECT_EQ(state().key->journal_format, old_format);
-  upgrade(c_);
-  EXPECT_EQ(state().key->state, State::kServing);
-  EXPECT_EQ(state().key->journal_format, "99.1");
-  EXPECT_TRUE(etcd_has("old format"));
-}
-
-TEST_F(LeaderTest, NewVersionThatNeverServesDoesNotLockOutOldVersion) {
-  b_.formats = {.current = "99.1", .older = {a_.formats.current}};
+TEST_F(LeaderTest, HostThatNeverServesDoesNotLockOutOthers) {
   b_.read_journal = [](const ReadRequest&) { return Result<Page>(io_error("timeout")); };
   b_.start();
   run({&b_}, 3 * kTtl);
@@ -343,6 +321,7 @@ TEST_F(LeaderTest, NewVersionThatNeverServesDoesNotLockOutOldVersion) {
 
 TEST_F(LeaderTest, HostThatCannotReadJournalFormatStandsBy) {
   LeaderKey key = *state().key;
+  EXPECT_EQ(key.journal_format, "4.1");
   key.journal_format = "99.1";
   key.state = State::kResigned;
   put_key(key);
