@@ -150,11 +150,9 @@ Action Leader::read_journal(ReadRequest request, Time progress_at, Time now) {
 }
 
 Action Leader::act(Restoring& restoring, Time now) {
-  // Read the latest revision, which a compaction cannot remove. The pages are consistent, because
-  // only the holder of the key modifies the journal, and Verifying confirms that this was us.
-  ReadRequest request = restoring.restorer->next();
-  request.revision = 0;
-  return read_journal(std::move(request), restoring.progress_at, now);
+  // The pages are consistent, because only the holder of the key modifies the journal, and
+  // Verifying confirms that this was us.
+  return read_journal(restoring.restorer->next(), restoring.progress_at, now);
 }
 
 void Leader::add_journal_page(Restoring& restoring, Time now, const Page& page) {

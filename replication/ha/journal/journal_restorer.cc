@@ -32,8 +32,7 @@ JournalRestorer::JournalRestorer(Env& env, std::string directory, std::string pr
       key_limit_(kFirstPageBytes / std::int64_t{kMaxChunkBytes}) {}
 
 ReadRequest JournalRestorer::next() const {
-  return {
-      .from = next_key_, .to = end_of_prefix(prefix_), .limit = key_limit_, .revision = revision_};
+  return {.from = next_key_, .to = end_of_prefix(prefix_), .limit = key_limit_};
 }
 
 void JournalRestorer::reduce_page_size() noexcept {
@@ -42,10 +41,8 @@ void JournalRestorer::reduce_page_size() noexcept {
 }
 
 Result<bool> JournalRestorer::add_page(const Page& page) {
-  if (revision_ == 0) {
-    revision_ = page.revision;
-    VXS_TRY(clear_directory());
-  }
+  const bool is_first_page = next_key_ == prefix_;
+  if (is_first_page) VXS_TRY(clear_directory());
   std::int64_t bytes = 1;
   for (const KeyValue& chunk : page.keys) {
     VXS_TRY(write_chunk(chunk));

@@ -25,8 +25,8 @@ class JournalRestorer {
   /// prefix of the journal. `env` must outlive this object.
   JournalRestorer(Env& env, std::string directory, std::string prefix);
 
-  /// Returns the request for the next page. All pages are read at the etcd revision of the first
-  /// reply, so they form a consistent snapshot.
+  /// Returns the request for the next page. It reads the latest revision, which a compaction cannot
+  /// remove, so the caller must ensure that the journal does not change.
   [[nodiscard]] ReadRequest next() const;
   /// Call this when a request has failed. Halves the page size, in case the cause was a timeout.
   void reduce_page_size() noexcept;
@@ -46,7 +46,7 @@ class JournalRestorer {
   Env& env_;
   const std::string directory_, prefix_;
   std::string next_key_;
-  std::int64_t revision_ = 0, page_bytes_, max_page_bytes_, key_limit_;
+  std::int64_t page_bytes_, max_page_bytes_, key_limit_;
   std::string name_;               ///< the file being written
   std::unique_ptr<EnvFile> file_;  ///< null if the file is being skipped
   std::uint64_t end_offset_ = 0;
