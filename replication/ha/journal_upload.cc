@@ -24,7 +24,7 @@ std::optional<Batch> JournalUpload::next(Time now, bool is_heartbeat_due) {
     if (error_.empty()) failing_since_ = now;
     error_ = batch.error().text();
     if (!is_heartbeat_due) return std::nullopt;
-    return Batch{.deleted_prefixes = {}, .puts = {}, .is_unreadable = true};
+    return Batch();
   }
   error_.clear();
   if (batch->empty() && !is_heartbeat_due) {
@@ -32,6 +32,7 @@ std::optional<Batch> JournalUpload::next(Time now, bool is_heartbeat_due) {
     return std::nullopt;
   }
   in_flight_ = batch->has_all_records ? InFlight::kAllRecords : InFlight::kSomeRecords;
+  if (batch->is_complete) in_flight_ = InFlight::kAllFiles;
   return *std::move(batch);
 }
 
@@ -43,8 +44,8 @@ void JournalUpload::confirm(Time sent_at) {
   const InFlight committed = std::exchange(in_flight_, InFlight::kNothing);
   if (committed == InFlight::kNothing) return;
   files_->confirm();
-  if (committed == InFlight::kAllRecords) caught_up_at_ = sent_at;
-  next_scan_ = files_->is_complete() ? sent_at + interval_ : sent_at;
+  if (committed != InFlight::kSomeRecords) caught_up_at_ = sent_at;
+  next_scan_ = committed == InFlight::kAllFiles ? sent_at + interval_ : sent_at;
 }
 
 }  // namespace vxs::replication

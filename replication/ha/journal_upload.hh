@@ -24,7 +24,7 @@ class JournalUpload {
   /// Makes the next call of next() scan the directory.
   void wake() noexcept { is_woken_ = true; }
   /// Returns the changes to commit now, if any. With `is_heartbeat_due`, it always returns a batch;
-  /// if the journal cannot be read, that batch is empty and has `is_unreadable` set.
+  /// if the journal cannot be read, that batch is empty and error() is set.
   [[nodiscard]] std::optional<Batch> next(Time now, bool is_heartbeat_due);
   /// Returns the action to take if next() has returned nothing.
   [[nodiscard]] Wait wait(Time next_heartbeat) const;
@@ -41,7 +41,7 @@ class JournalUpload {
   [[nodiscard]] std::optional<Time> caught_up_at() const noexcept { return caught_up_at_; }
 
  private:
-  enum class InFlight : std::uint8_t { kNothing, kSomeRecords, kAllRecords };
+  enum class InFlight : std::uint8_t { kNothing, kSomeRecords, kAllRecords, kAllFiles };
 
   std::unique_ptr<UploadPlanner> files_;
   Time interval_, next_scan_ = Time::min(), failing_since_{};

@@ -306,7 +306,8 @@ Action Leader::act(Resigning& resigning, Time now) {
             : fmt::format("handed store '{}' over to {}", options().store, key().successor));
   }
   Batch batch = resigning.upload ? *resigning.upload->next(now, true) : Batch();
-  const bool is_last = !resigning.upload || batch.has_all_records || batch.is_unreadable;
+  const bool is_last =
+      !resigning.upload || batch.has_all_records || !resigning.upload->error().empty();
   LeaderKey next = next_key(is_last ? LeaderKey::State::kResigned : key().state, batch.seq);
   if (is_last) next.successor = resigning.successor;
   return send(std::move(next), std::move(batch));

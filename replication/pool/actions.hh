@@ -28,8 +28,7 @@ struct Batch {
   Seq seq = 0;  ///< once committed, etcd has all records up to this one
   /// Once committed, etcd has every record in the directory. Checkpoint data may still be missing.
   bool has_all_records = false;
-  bool is_complete = false;    ///< once committed, etcd has every file in full
-  bool is_unreadable = false;  ///< the batch is empty because the journal cannot be read
+  bool is_complete = false;  ///< once committed, etcd has every file in full
   [[nodiscard]] bool empty() const noexcept { return deleted_prefixes.empty() && puts.empty(); }
 };
 

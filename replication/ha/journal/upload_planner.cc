@@ -51,13 +51,8 @@ Result<Batch> UploadPlanner::next() {
   VXS_TRY(add_all_files(builder, files));
   builder.batch.seq = recoverable_seq(builder.remote_after);
   pending_ = std::move(builder.remote_after);
-  builder.batch.is_complete = pending_complete_ = builder.complete;
+  builder.batch.is_complete = builder.complete;
   return std::move(builder.batch);
-}
-
-void UploadPlanner::confirm() {
-  confirmed_ = pending_;
-  complete_ = pending_complete_;
 }
 
 Result<void> UploadPlanner::add_all_files(BatchBuilder& builder, Files& files) const {

@@ -40,13 +40,7 @@ class UploadPlanner {
   /// changes.
   [[nodiscard]] Result<Batch> next();
   /// Records that the batch from the last next() has been committed.
-  void confirm();
-
-  /// Returns whether the last confirmed batch brought every file in etcd up to date.
-  [[nodiscard]] bool is_complete() const noexcept { return complete_; }
-  /// Returns the sequence number up to which etcd has all changes, either as records or in a
-  /// complete checkpoint.
-  [[nodiscard]] Seq seq() const { return recoverable_seq(confirmed_); }
+  void confirm() { confirmed_ = pending_; }
 
  private:
   /// The part of a file that is stored in etcd: the byte range [begin, end).
@@ -84,7 +78,6 @@ class UploadPlanner {
   const std::string directory_, prefix_;
   RemoteFiles confirmed_;  ///< the current contents of etcd
   RemoteFiles pending_;    ///< the contents once the last batch is committed
-  bool pending_complete_ = false, complete_ = false;
 };
 
 }  // namespace vxs::replication

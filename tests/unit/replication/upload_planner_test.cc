@@ -28,6 +28,7 @@ class UploadPlannerTest : public testing::Test {
   bool step() {
     const auto batch = planner_->next();
     EXPECT_TRUE(batch.has_value());
+    last_ = *batch;
     if (batch->empty()) {
       planner_->confirm();
       return false;
@@ -48,7 +49,7 @@ class UploadPlannerTest : public testing::Test {
   void upload_all() {
     while (step()) {
     }
-    EXPECT_TRUE(planner_->is_complete());
+    EXPECT_TRUE(last_.is_complete);
   }
   // Restores the journal into a separate directory, as a new leader would.
   replication::RestoreResult restore_journal() {
@@ -66,6 +67,7 @@ class UploadPlannerTest : public testing::Test {
 
   store::test::FaultEnv env_;
   FakeEtcd etcd_;
+  Batch last_;  // from the latest step()
   JournalBuilder journal_{env_, "/d"};
   std::optional<UploadPlanner> planner_{std::in_place, env_, "/d", kPrefix};
 };
@@ -78,7 +80,7 @@ TEST_F(UploadPlannerTest, RestoredFilesMatchOriginals) {
   }
   journal_.checkpoint(50, 5, std::string(200'000, 'c'));
   upload_all();
-  EXPECT_EQ(planner_->seq(), 100u);
+  EXPECT_EQ(last_.seq, 100u);
   const auto restored = restore_journal();
   EXPECT_EQ(restored.seq, 100u);
   EXPECT_EQ(restored.files, 2u);
@@ -98,11 +100,11 @@ TEST_F(UploadPlannerTest, UploadsRecordsAheadOfIncompleteCheckpoint) {
   journal_.append(1, "x");
   journal_.checkpoint(1, 5, std::string(1'000'000, 'c'));
   ASSERT_TRUE(step());
-  EXPECT_EQ(planner_->seq(), 1u);
-  EXPECT_FALSE(planner_->is_complete());
+  EXPECT_EQ(last_.seq, 1u);
+  EXPECT_FALSE(last_.is_complete);
   journal_.append(2, "y");
   ASSERT_TRUE(step());
-  EXPECT_EQ(planner_->seq(), 2u);
+  EXPECT_EQ(last_.seq, 2u);
   // The partially uploaded checkpoint must not be restored.
   EXPECT_EQ(restore_journal().files, 1u);
   upload_all();
@@ -114,14 +116,14 @@ TEST_F(UploadPlannerTest, LargeRecordCountsOnlyWhenFullyUploaded) {
   journal_.append(1, "x");
   journal_.append(2, std::string(1'000'000, 'y'));
   ASSERT_TRUE(step());
-  EXPECT_EQ(planner_->seq(), 1u);
+  EXPECT_EQ(last_.seq, 1u);
   const auto restored = restore_journal();
   EXPECT_EQ(restored.seq, 1u);
   // The published length ends at the last complete record.
   EXPECT_EQ(store::decode_published_length(restored_segment(1)),
             store::kSegmentHeaderBytes + store::frame_bytes(1));
   upload_all();
-  EXPECT_EQ(planner_->seq(), 2u);
+  EXPECT_EQ(last_.seq, 2u);
   EXPECT_EQ(restore_journal().seq, 2u);
 }
 
@@ -134,10 +136,10 @@ TEST_F(UploadPlannerTest, DeletesSegmentOnlyAfterCheckpointIsUploaded) {
   journal_.checkpoint(2, 5, std::string(300'000, 'c'));
   journal_.remove(store::segment_name(1));
   do {
-    EXPECT_GE(restore_journal().seq, planner_->seq());
+    EXPECT_GE(restore_journal().seq, last_.seq);
     EXPECT_TRUE(etcd_.keys().contains("/j/segment-0000000001/0000000000"));
     ASSERT_TRUE(step());
-  } while (!planner_->is_complete());
+  } while (!last_.is_complete);
   EXPECT_FALSE(etcd_.keys().contains("/j/segment-0000000001/0000000000"));
   EXPECT_EQ(restore_journal().files, 2u);
 }
@@ -145,7 +147,7 @@ TEST_F(UploadPlannerTest, DeletesSegmentOnlyAfterCheckpointIsUploaded) {
 TEST_F(UploadPlannerTest, RewrittenCheckpointDoesNotReplaceCompleteUpload) {
   journal_.checkpoint(7, 5, std::string(100'000, 'c'));
   upload_all();
-  EXPECT_EQ(planner_->seq(), 7u);
+  EXPECT_EQ(last_.seq, 7u);
   journal_.checkpoint(7, 6, std::string(120'000, 'd'));
   EXPECT_FALSE(step());
   EXPECT_EQ(restore_journal().seq, 7u);
@@ -173,7 +175,7 @@ TEST_F(UploadPlannerTest, NewPlannerResumesFromUploadedChunks) {
   ASSERT_TRUE(planner_->resume_from(keys->keys).has_value());
   ASSERT_TRUE(step());
   // All earlier records were already in etcd, so only the last chunk is resent.
-  EXPECT_EQ(planner_->seq(), 51u);
+  EXPECT_EQ(last_.seq, 51u);
   EXPECT_EQ(restore_journal().seq, 51u);
   upload_all();
   EXPECT_EQ(restored_segment(1), content("/d/" + store::segment_name(1)));
@@ -205,6 +207,7 @@ TEST_F(UploadPlannerTest, RestoreFindsReplicatedRecordsAfterRandomOperations) {
     etcd_.keys().clear();
     planner_.emplace(env_, "/d", kPrefix);
     std::uint64_t segment = 1;
+    last_ = {};
     Seq seq = 0, checkpoint_seq = 0;
     std::vector<std::pair<std::uint64_t, Seq>> segments{{1, 0}};
     journal_.begin_segment(1, 100);
@@ -234,11 +237,11 @@ TEST_F(UploadPlannerTest, RestoreFindsReplicatedRecordsAfterRandomOperations) {
       }
       if (roll > 14) step();
       if (roll > 17) {
-        ASSERT_GE(restore_journal().seq, planner_->seq());
+        ASSERT_GE(restore_journal().seq, last_.seq);
       }
     }
     upload_all();
-    EXPECT_EQ(planner_->seq(), seq);
+    EXPECT_EQ(last_.seq, seq);
     EXPECT_EQ(restore_journal().seq, seq);
   }
 }
