@@ -18,16 +18,11 @@
 namespace vxs::replication {
 namespace {
 
-std::string store_key_prefix(const std::string& store) {
-  const std::string key = leader_key_name(store);
-  return key.substr(0, key.rfind('/') + 1);
-}
-
 /// Returns the prefixes of the keys that only this machine writes.
 std::vector<std::string> own_key_prefixes(const PoolMachine& machine) {
   const std::string reports = lock_reports_request(machine.name).from;
   if (machine.is_witness) return {reports};
-  return {reports, store_key_prefix(machine.name), vm_prefix(machine.name)};
+  return {reports, store_prefix(machine.name), vm_prefix(machine.name)};
 }
 
 Result<void> print_machines(Etcd& etcd, const PoolMachine& /*machine*/) {
@@ -41,7 +36,7 @@ Result<void> print_machines(Etcd& etcd, const PoolMachine& /*machine*/) {
 Result<void> print_permissions(Etcd& /*etcd*/, const PoolMachine& machine) {
   std::vector<std::string> writable = own_key_prefixes(machine);
   if (!machine.is_witness) {
-    writable.insert(writable.end(), {"/vxs/lock/", store_key_prefix(ServeOptions{}.store)});
+    writable.insert(writable.end(), {"/vxs/lock/", store_prefix(ServeOptions{}.store)});
   }
   fmt::print("read\t/vxs/\n");
   for (const std::string& prefix : writable) fmt::print("readwrite\t{}\n", prefix);

@@ -26,8 +26,7 @@ std::string history_address(const PoolMachine& machine) {
 }  // namespace
 
 Result<CopyPolicy> read_copy_policy(Etcd& etcd) {
-  const ReadRequest request{.from = "/vxs/pool/", .to = end_of_prefix("/vxs/pool/")};
-  const Page page = VXS_TRY(etcd.read(request));
+  const Page page = VXS_TRY(etcd.read(prefix_request("/vxs/pool/")));
   CopyPolicy policy;
   std::set<std::string> names;
   bool selects_etcd = false;

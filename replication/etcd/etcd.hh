@@ -167,4 +167,8 @@ class Etcd {
   return end;
 }
 
+[[nodiscard]] inline ReadRequest prefix_request(std::string_view prefix) {
+  return {.from = std::string(prefix), .to = end_of_prefix(prefix)};
+}
+
 }  // namespace vxs::replication

@@ -11,12 +11,10 @@ namespace vxs::replication {
 namespace {
 
 std::string report_key_name(std::string_view store, std::string_view host) {
-  return fmt::format("/vxs/store/{}/host/{}", store, host);
+  return fmt::format("{}host/{}", store_prefix(store), host);
 }
 
-std::string handover_key_name(std::string_view store) {
-  return fmt::format("/vxs/store/{}/handover", store);
-}
+std::string handover_key_name(std::string_view store) { return store_prefix(store) + "handover"; }
 
 std::string handover_prefix(const LeaderKey& leader) {
   return fmt::format("term={} id={} successor=", leader.term, leader.id);
@@ -51,8 +49,7 @@ Transaction report_transaction(std::string_view store, const MemberReport& repor
 }
 
 ReadRequest reports_request(std::string_view store) {
-  const std::string prefix = report_key_name(store, {});
-  return {.from = prefix, .to = end_of_prefix(prefix)};
+  return prefix_request(report_key_name(store, {}));
 }
 
 std::vector<MemberReport> parse_reports(const Page& page) {

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "replication/pool/leader_key.hh"
 #include "replication/pool/members.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
@@ -39,8 +40,7 @@ HistoryReport HistoryReport::parse(std::string_view text) {
 }
 
 ReadRequest history_reports_request(std::string_view store) {
-  const std::string prefix = fmt::format("/vxs/store/{}/copy/", store);
-  return {.from = prefix, .to = end_of_prefix(prefix)};
+  return prefix_request(store_prefix(store) + "copy/");
 }
 
 HistoryReports parse_history_reports(const Page& page) {

@@ -13,9 +13,7 @@ namespace vxs::replication {
 namespace {
 
 /// Sorts before the leader key, as leader_request() requires.
-std::string host_report_key(const std::string& host) {
-  return fmt::format("/vxs/store/{}/health", host);
-}
+std::string host_report_key(const std::string& host) { return store_prefix(host) + "health"; }
 
 std::optional<HostReport> parse_host_report(const Page& page) {
   if (page.keys.empty()) return std::nullopt;

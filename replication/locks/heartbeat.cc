@@ -25,8 +25,7 @@ std::string LockReport::value() const {
 }
 
 ReadRequest lock_reports_request(const std::string& host) {
-  const std::string prefix = std::string(kLockReportPrefix) + (host.empty() ? "" : host + "/");
-  return {.from = prefix, .to = end_of_prefix(prefix)};
+  return prefix_request(std::string(kLockReportPrefix) + (host.empty() ? "" : host + "/"));
 }
 
 std::optional<LockReport> parse_lock_report(const KeyValue& entry) {

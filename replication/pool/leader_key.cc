@@ -54,13 +54,11 @@ std::string_view state_name(LeaderKey::State state) {
   return kStateNames.at(static_cast<std::size_t>(state));
 }
 
-std::string leader_key_name(std::string_view store) {
-  return fmt::format("/vxs/store/{}/leader", store);
-}
+std::string store_prefix(std::string_view store) { return fmt::format("/vxs/store/{}/", store); }
 
-std::string journal_prefix(std::string_view store) {
-  return fmt::format("/vxs/store/{}/journal/", store);
-}
+std::string leader_key_name(std::string_view store) { return store_prefix(store) + "leader"; }
+
+std::string journal_prefix(std::string_view store) { return store_prefix(store) + "journal/"; }
 
 std::string format_leader_key(const LeaderKey& key) {
   std::string optional = key.ttl_ms == 0 ? "" : fmt::format(" ttl-ms={}", key.ttl_ms);
@@ -89,8 +87,7 @@ std::optional<LeaderKey> parse_leader_key(std::string_view text) {
 }
 
 ReadRequest leader_request(std::string_view store) {
-  return {.from = leader_key_name(store),
-          .to = end_of_prefix(fmt::format("/vxs/store/{}/", store))};
+  return {.from = leader_key_name(store), .to = end_of_prefix(store_prefix(store))};
 }
 
 Result<std::optional<LeaderKey>> parse_leader_reply(std::string_view store, const Page& page) {

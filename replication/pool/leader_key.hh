@@ -55,6 +55,9 @@ struct LeaderKey {
 /// Returns the name that users see.
 [[nodiscard]] std::string_view state_name(LeaderKey::State state);
 
+/// Returns "/vxs/store/<store>/", with which all of a store's keys start.
+[[nodiscard]] std::string store_prefix(std::string_view store);
+
 /// These return the name of a store's leader key in etcd, and the key prefix of its journal.
 [[nodiscard]] std::string leader_key_name(std::string_view store);
 [[nodiscard]] std::string journal_prefix(std::string_view store);

@@ -50,9 +50,7 @@ std::string member_key_name(std::string_view name) {
   return fmt::format("{}{}", kMemberKeyPrefix, name);
 }
 
-ReadRequest members_request() {
-  return {.from = std::string(kMemberKeyPrefix), .to = end_of_prefix(kMemberKeyPrefix)};
-}
+ReadRequest members_request() { return prefix_request(kMemberKeyPrefix); }
 
 std::vector<Member> parse_members(const Page& page) {
   std::vector<Member> members;

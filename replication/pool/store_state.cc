@@ -1,12 +1,8 @@
 #include "replication/pool/store_state.hh"
 
-#include <fmt/format.h>
-
 namespace vxs::replication {
 
-std::string lineage_key_name(std::string_view store) {
-  return fmt::format("/vxs/store/{}/last-terms", store);
-}
+std::string lineage_key_name(std::string_view store) { return store_prefix(store) + "last-terms"; }
 
 ReadRequest state_request(std::string_view store) {
   ReadRequest request = leader_request(store);

@@ -24,10 +24,6 @@ constexpr int kRetryDivisor = 8;
 /// The limits of one host's VM list. Xen cannot run more than 32,751 guests.
 constexpr std::size_t kMaxListKeys = 33'000, kMaxListBytes = 32 << 20;
 
-std::string store_prefix(std::string_view name) {
-  return fmt::format("{}{}/", kStoreKeyPrefix, name);
-}
-
 class PoolReader {
  public:
   PoolReader(Etcd& etcd, VmSelection selection) : etcd_(etcd), selection_(selection) {}

@@ -56,7 +56,7 @@ void VmPublisher::step(Agent& agent) {
 }
 
 bool VmPublisher::load_from_etcd() {
-  const auto page = etcd_.read({.from = list_.prefix(), .to = end_of_prefix(list_.prefix())});
+  const auto page = etcd_.read(prefix_request(list_.prefix()));
   if (!page) return false;  // the next step() retries
   list_.load(page->keys);
   return is_loaded_ = true;
