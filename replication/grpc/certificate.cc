@@ -9,8 +9,8 @@
 #include <limits>
 
 #include "replication/grpc/openssl.hh"
+#include "replication/pool/leader_key.hh"
 #include "store/base/read_text.hh"
-#include "store/base/time_text.hh"
 
 namespace vxs::replication {
 namespace {
@@ -48,12 +48,6 @@ Result<ValidityPeriod> read_validity_period(const std::string& path) {
   return period;
 }
 
-std::string format_validity_limit(std::int64_t seconds) {
-  std::string text;
-  append_utc_time(text, seconds * kSecondUs);
-  return text.substr(0, text.find('.')) + 'Z';
-}
-
 }  // namespace
 
 Result<std::int64_t> certificate_expiry(const std::string& path) {
@@ -66,12 +60,12 @@ Result<void> check_validity_period(const std::string& path) {
   const std::int64_t now = std::time(nullptr);
   if (now > period.until) {
     return rejected(
-        fmt::format("the certificate {} expired at {}", path, format_validity_limit(period.until)),
+        fmt::format("the certificate {} expired at {}", path, format_timestamp(period.until)),
         "renew it ('vxs pool renew')");
   }
   if (now < period.from) {
     return rejected(fmt::format("the certificate {} is not valid before {}", path,
-                                format_validity_limit(period.from)),
+                                format_timestamp(period.from)),
                     "check this host's clock");
   }
   return {};

@@ -7,16 +7,11 @@
 #include <utility>
 
 #include "daemon/logging/spdlog.hh"
+#include "daemon/process/host_info.hh"
 #include "replication/pool/os.hh"
-#include "store/base/read_text.hh"
-#include "store/base/text.hh"
 
 namespace vxs::replication {
 namespace {
-
-std::string read_boot_id() {
-  return std::string(trim(read_text("/proc/sys/kernel/random/boot_id").value_or("")));
-}
 
 /// Exempts the VMs that match a pattern from the comparison of names and disks.
 void allow_duplicates(const std::vector<std::string>& patterns, Domains& domains) {
@@ -38,7 +33,7 @@ VmPublisher::VmPublisher(Etcd& etcd, const std::string& store,
                          std::vector<std::string> allowed_duplicates)
     : etcd_(etcd),
       allowed_duplicates_(std::move(allowed_duplicates)),
-      list_(store, read_boot_id()) {
+      list_(store, daemon::boot_id()) {
   list_.update(daemon_status_);
 }
 
