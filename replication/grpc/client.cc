@@ -302,7 +302,7 @@ class Client final : public Etcd {
 
 Result<std::unique_ptr<Etcd>> connect(const ClientOptions& options) {
   if (options.members.empty()) return invalid("no etcd endpoint is configured");
-  VXS_TRY(load_tls_options(options.ca, options.cert, options.key));
+  VXS_TRY(load_tls_options(options));
   std::vector<EtcdUrl> seeds;
   for (const std::string& text : options.members) {
     auto url = VXS_TRY(parse_etcd_url(text, options.insecure));

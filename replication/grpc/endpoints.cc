@@ -52,7 +52,7 @@ Result<std::shared_ptr<grpc::Channel>> open_etcd_channel(const EtcdUrl& url,
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   auto credentials = grpc::InsecureChannelCredentials();
   if (url.tls) {
-    const auto tls = VXS_TRY(load_tls_options(options.ca, options.cert, options.key));
+    const auto tls = VXS_TRY(load_tls_options(options));
     credentials = grpc::SslCredentials(tls);
   }
   return grpc::CreateCustomChannel(url.target, credentials, arguments);

@@ -24,22 +24,17 @@ Result<std::string> read_pem(const std::string& path) {
 
 }  // namespace
 
-Result<grpc::SslCredentialsOptions> load_tls_options(const std::string& ca, const std::string& cert,
-                                                     const std::string& key) {
-  if (cert.empty() != key.empty()) {
-    return invalid("cert and key must be set together");
+Result<grpc::SslCredentialsOptions> load_tls_options(const ClientOptions& files) {
+  if (files.cert.empty() != files.key.empty()) return invalid("cert and key must be set together");
+  grpc::SslCredentialsOptions tls;
+  tls.pem_root_certs = VXS_TRY(read_pem(files.ca));
+  tls.pem_cert_chain = VXS_TRY(read_pem(files.cert));
+  tls.pem_private_key = VXS_TRY(read_pem(files.key));
+  if (!files.cert.empty() && !is_key_pair(tls.pem_cert_chain, tls.pem_private_key)) {
+    return invalid(fmt::format("invalid key file {}: expected the unencrypted key of {}", files.key,
+                               files.cert));
   }
-  grpc::SslCredentialsOptions tls_options;
-  for (const auto& [path, text] :
-       {std::pair(&ca, &tls_options.pem_root_certs), std::pair(&cert, &tls_options.pem_cert_chain),
-        std::pair(&key, &tls_options.pem_private_key)}) {
-    *text = VXS_TRY(read_pem(*path));
-  }
-  if (!cert.empty() && !is_key_pair(tls_options.pem_cert_chain, tls_options.pem_private_key)) {
-    return invalid(
-        fmt::format("invalid key file {}: expected the unencrypted key of {}", key, cert));
-  }
-  return tls_options;
+  return tls;
 }
 
 }  // namespace vxs::replication

@@ -4,16 +4,13 @@
 
 #include <grpcpp/security/credentials.h>
 
-#include <string>
-
 #include "replication/etcd/discovery.hh"
+#include "replication/grpc/client_options.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {
 
 /// Reads the PEM files. Fails if one is unreadable or invalid.
-[[nodiscard]] Result<grpc::SslCredentialsOptions> load_tls_options(const std::string& ca,
-                                                                   const std::string& cert,
-                                                                   const std::string& key);
+[[nodiscard]] Result<grpc::SslCredentialsOptions> load_tls_options(const ClientOptions& files);
 
 }  // namespace vxs::replication

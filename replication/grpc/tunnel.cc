@@ -233,8 +233,7 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
   GrpcTunnels& operator=(const GrpcTunnels&) = delete;
 
   Result<void> start() {
-    const ClientOptions& files = options_.credentials;
-    VXS_TRY(load_tls_options(files.ca, files.cert, files.key));
+    VXS_TRY(load_tls_options(options_.credentials));
     if (uses_tls() && options_.credentials.ca.empty()) {
       return invalid(
           "connections between members need the CA that signed their certificates: set 'ca'");
@@ -390,8 +389,7 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
   Result<std::shared_ptr<Tunnel::Stub>> make_stub(const std::string& name,
                                                   const std::string& address) const {
     VXS_TRY(check_encryption(name, address));
-    const ClientOptions& files = options_.credentials;
-    const auto tls = VXS_TRY(load_tls_options(files.ca, files.cert, files.key));
+    const auto tls = VXS_TRY(load_tls_options(options_.credentials));
     grpc::ChannelArguments arguments;
     for (const auto& [key, value] : kKeepaliveArguments) arguments.SetInt(key, value);
     arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, kTunnelReconnectDelayMs);
