@@ -117,7 +117,8 @@ Result<void> run_services(Context& context, const AgentOptions& options,
                       .config_file = context.options.config,
                       .ha_state_dir = context.options.ha_state_dir},
                      daemon);
-  const PoolMonitor monitor(context.options, options.vms, daemon.socket_path, copies);
+  const std::jthread monitor(monitor_pool, std::cref(context.options), options.vms,
+                             daemon.socket_path, std::cref(copies));
   const std::jthread lock_sync(run_lock_sync, std::cref(context.options));
   copies.wait_for_etcd(options.interval);
   Result<bool> is_finished = false;

@@ -77,6 +77,8 @@ class PoolStatusFile {
   bool is_failing_ = false;
 };
 
+}  // namespace
+
 void monitor_pool(const std::stop_token& stop, const Options& options, bool lists_vms,
                   const std::string& socket, const CopyService& copies) {
   PoolStatusFile file(client::pool_status_path(socket), copies);
@@ -111,8 +113,6 @@ void monitor_pool(const std::stop_token& stop, const Options& options, bool list
   }
 }
 
-}  // namespace
-
 void refresh_snapshot(Etcd& etcd, const Options& options, PoolSnapshot& snapshot) {
   HostReport& report = snapshot.own_report;
   report.certificate_error.clear();
@@ -135,9 +135,5 @@ void refresh_snapshot(Etcd& etcd, const Options& options, PoolSnapshot& snapshot
   // The host's heartbeat reports damaged records.
   if (!confirmed && confirmed.error().code == EBUSY) locks.blocked = confirmed.error().text();
 }
-
-PoolMonitor::PoolMonitor(const Options& options, bool lists_vms, const std::string& socket,
-                         const CopyService& copies)
-    : thread_(monitor_pool, std::cref(options), lists_vms, socket, std::cref(copies)) {}
 
 }  // namespace vxs::replication
