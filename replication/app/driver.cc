@@ -96,12 +96,11 @@ class Loop {
     host_.stop();
     last_write_failed_ = false;
   }
-  void execute(const Fail& failure) { exit_with_error(failure.reason); }
   void execute(const Exit& /*exit*/) { is_finished_ = true; }
 
-  void exit_with_error(const std::string& reason) {
+  void execute(const Fail& failure) {
     host_.stop();
-    result_ = rejected(reason);
+    result_ = rejected(failure.reason);
     is_finished_ = true;
   }
   void log_obstacle() {

@@ -142,7 +142,8 @@ int print_vms(const Hosts& hosts, const VmsOptions& options) {
   }
   std::fflush(stdout);
   for (const PoolStore& host : hosts) {
-    if (is_selected(host)) warn_if_unreadable(host);
+    if (is_selected(host) && !host.error.empty())
+      fmt::print(stderr, "warning: {} is unreadable: {}\n", host.name, host.error);
   }
   for (const DuplicateVm& duplicate : duplicates) {
     const bool is_listed = std::ranges::any_of(duplicate.instances, [&](const auto& instance) {

@@ -1,9 +1,5 @@
 #include "replication/app/stores.hh"
 
-#include <fmt/format.h>
-
-#include <cstdio>
-
 namespace vxs::replication {
 
 Json store_json(const PoolStore& store) {
@@ -23,12 +19,6 @@ Json store_json(const PoolStore& store) {
           {"xenstore_version", or_null(store.xenstore.version)},
           {"xenstore_unreachable_since", time(store.xenstore.unreachable_since)},
           {"error", or_null(store.error)}};
-}
-
-void warn_if_unreadable(const PoolStore& store) {
-  if (store.error.empty()) return;
-  std::fflush(stdout);
-  fmt::print(stderr, "warning: {} is unreadable: {}\n", store.name, store.error);
 }
 
 }  // namespace vxs::replication

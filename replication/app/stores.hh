@@ -8,7 +8,5 @@ namespace vxs::replication {
 
 /// Returns the fields of a "pool_store" object.
 [[nodiscard]] Json store_json(const PoolStore& store);
-/// Prints a warning to standard error if the store is unreadable.
-void warn_if_unreadable(const PoolStore& store);
 
 }  // namespace vxs::replication

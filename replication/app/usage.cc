@@ -69,7 +69,6 @@ std::string option_rows(const CLI::App& command, bool positional) {
   std::string text;
   for (const CLI::Option* option : command.get_options()) {
     if (option->get_positional() != positional || option == command.get_help_ptr()) continue;
-    if (option->get_group().empty()) continue;  // hidden
     std::string name = positional ? option->get_name()
                                   : fmt::format("--{}", fmt::join(option->get_lnames(), ", --"));
     if (!positional && option->get_expected_max() > 0) name += " " + option->get_type_name();

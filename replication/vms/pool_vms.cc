@@ -17,8 +17,7 @@ namespace {
 constexpr std::int64_t kMigrationSeconds = 60;
 
 bool is_migrating(const VmEntry& vm) {
-  const std::string& name = vm.name;
-  return name.ends_with("--incoming") || name.ends_with("--migratedaway");
+  return vm.name.ends_with("--incoming") || vm.name.ends_with("--migratedaway");
 }
 
 /// Returns how long the VM has been on its host, including reboots, which the guest controls.
