@@ -16,6 +16,14 @@ constexpr const char* kTwoClustersHint =
     "cluster, and then repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' for it. With your "
     "own etcd, stop the obsolete cluster, or correct 'etcd' in [replication]";
 
+std::vector<std::uint64_t> voting_member_ids(const EtcdMembership& membership) {
+  std::vector<std::uint64_t> ids;
+  for (const EtcdMember& member : membership.members) {
+    if (!member.is_learner) ids.push_back(member.id);
+  }
+  return ids;
+}
+
 std::string describe_views(const ClusterView& a, const ClusterView& b) {
   if (a.membership.cluster != b.membership.cluster) {
     return fmt::format("{} is in cluster {:x}, but {} is in cluster {:x}", a.url.target,
@@ -57,14 +65,6 @@ Result<EtcdUrl> parse_etcd_url(std::string_view url, bool insecure) {
                     url));
   }
   return EtcdUrl{std::move(target), tls};
-}
-
-std::vector<std::uint64_t> voting_member_ids(const EtcdMembership& membership) {
-  std::vector<std::uint64_t> ids;
-  for (const EtcdMember& member : membership.members) {
-    if (!member.is_learner) ids.push_back(member.id);
-  }
-  return ids;
 }
 
 bool is_same_cluster(const EtcdMembership& a, const EtcdMembership& b) {

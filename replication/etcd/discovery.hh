@@ -38,8 +38,6 @@ struct ClusterView {
   EtcdMembership membership;
 };
 
-/// Returns the IDs of the members, except learners.
-[[nodiscard]] std::vector<std::uint64_t> voting_member_ids(const EtcdMembership& membership);
 /// Returns whether the cluster IDs and the voting members are equal.
 [[nodiscard]] bool is_same_cluster(const EtcdMembership& a, const EtcdMembership& b);
 /// Returns whether these are two clusters, rather than one before and after a change of members.
