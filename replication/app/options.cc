@@ -1,10 +1,8 @@
 #include "replication/app/options.hh"
 
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <limits>
 
 #include "daemon/client/pool_queries.hh"
@@ -13,7 +11,6 @@
 #include "daemon/config/salvage.hh"
 #include "daemon/process/host_info.hh"
 #include "replication/pool/members.hh"
-#include "replication/vms/vm_entry.hh"
 #include "store/base/cli11/cli11.hh"
 #include "store/base/duration.hh"
 #include "store/base/error_text.hh"

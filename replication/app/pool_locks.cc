@@ -17,7 +17,6 @@
 #include "replication/locks/confirmation.hh"
 #include "replication/locks/release.hh"
 #include "replication/pool/members.hh"
-#include "replication/vms/vm_entry.hh"
 #include "store/base/error_text.hh"
 #include "store/base/json/json_line.hh"
 #include "store/base/numbers.hh"

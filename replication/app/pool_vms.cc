@@ -3,7 +3,6 @@
 #include "replication/locks/lock_store.hh"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>

@@ -3,8 +3,6 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include <algorithm>
-
 #include "replication/etcd/fields.hh"
 #include "replication/pool/members.hh"
 

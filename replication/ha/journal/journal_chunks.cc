@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <bit>
 #include <cerrno>
-#include <functional>
 
 #include "store/base/bytes.hh"
 #include "store/base/numbers.hh"

@@ -1,6 +1,5 @@
 #include "replication/ha/service/lease_socket.hh"
 
-#include <fmt/format.h>
 #include <linux/sockios.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
