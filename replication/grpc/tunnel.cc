@@ -16,6 +16,7 @@
 #include <utility>
 
 #include "daemon/client/forwarding.hh"
+#include "daemon/logging/rate_limiter.hh"
 #include "daemon/logging/spdlog.hh"
 #include "protocol/escape.hh"
 #include "protocol/wire.hh"

@@ -7,6 +7,7 @@
 #include <array>
 #include <cerrno>
 
+#include "daemon/config/options.hh"
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/directories.hh"
 #include "replication/copies/copy_files.hh"
