@@ -116,7 +116,11 @@ RecoveryPlan plan_recovery(std::string_view store, const StoreState& etcd, Repor
   }
   // Only the journal of the last leader proves that no change is lost. Other members can have
   // missed its last changes, so it is not enough that etcd has everything that they witnessed.
+  const bool has_blank_member = std::ranges::any_of(
+      reports, [](const MemberReport& report) { return report.witnessed.terms.empty(); });
   for (const MemberReport& report : reports) {
+    // After a restore, a member without a record may be the replacement of the last leader.
+    if (has_blank_member && report.witnessed.cluster != etcd.cluster) continue;
     if (report.journal && report.journal->contains(etcd.lineage) &&
         find_witness(*report.journal, reports) == nullptr) {
       return {report.host, fmt::format("{} has the newest data ({}) and will upload it",

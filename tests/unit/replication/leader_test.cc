@@ -635,6 +635,22 @@ TEST_F(LeaderTest, RecoveryWaitsForMemberThatBackupLacks) {
   EXPECT_TRUE(etcd_has("seen by neither a nor b"));
 }
 
+TEST_F(LeaderTest, ReplacementOfTheLastLeaderDoesNotProveThatAJournalIsComplete) {
+  start_standbys();
+  const FakeEtcd backup = etcd_;
+  run({&c_}, 2 * kTtl);
+  write(c_, "seen by neither a nor b");
+  etcd_.restore(backup, true);
+  c_.leader.reset();
+  c_.reboot();
+  a_.start();
+  run_all(5 * kTtl);
+  EXPECT_THAT(a_.leader->obstacle(), HasSubstr("no journal is known to be complete"));
+  accept_loss("a");
+  run_all(3 * kTtl);
+  EXPECT_TRUE(a_.leader->is_active());
+}
+
 TEST_F(LeaderTest, LeaderResignsOnlyIfMostRunningStandbysCannotReachIt) {
   start_standbys();
   run_with_firewall({&a_, &b_, &c_}, "ba ca", 3 * kTtl);
