@@ -69,7 +69,10 @@ def replace_ca(options):
         sync(local.NEXT_CREDENTIALS.parent)
 
     if not local.NEXT_CREDENTIALS.exists():
-        commands.connect_as_root(machine, options).records("check-confirmed", machine)
+        # If an interrupted run has deleted this user, `vxs pool confirm` cannot work yet.
+        root = commands.connect_as_root(machine, options)
+        if root.call("user", "get", machine.name, ignore="not found") is not None:
+            root.records("check-confirmed", machine)
         plan.add("suspend the hosts' access to etcd", _lock_out_hosts, etcd)
         plan.add("remove the other etcd members", _remove_other_members, etcd, machine)
         plan.add("create a new CA and new keys", create)

@@ -562,6 +562,19 @@ class Interruptions(PoolTest):
         self.assertFalse(keys & self.private_keys(a, b))
         self.assertEqual(b.check("grep -rl 'PRIVATE KEY' --exclude-dir '.?*' . || true"), "")
 
+    def test_replacement_of_the_ca_resumes_after_a_power_cut(self):
+        a, b = map(self.boot, ["host-a", "host-b"])
+        self.follow("Create the pool")
+        self.join(a, "host-b")
+        # These are the command's first two steps.
+        a.check(f"{ROOT} user delete host-a; {ROOT} user delete host-b")
+        a.wait_for(f"{ROOT} member remove $({ROOT} member list | grep host-b | cut -d, -f1)", "removed")
+        for host in (a, b):
+            host.power_off()
+        a.power_on()
+        a.refuses("vxs pool replace-ca", "'vxs pool confirm'")
+        a.check(f"vxs pool confirm; vxs pool replace-ca; {lock(1)}")
+
     def test_recovery_resumes_after_every_change(self):
         a, b = map(self.boot, ["host-a", "host-b"])
         self.follow("Create the pool")
