@@ -132,7 +132,8 @@ Error blocked_error(const LockGeneration& generation, const std::set<std::string
                              generation.blocked_by, fmt::join(hosts, ", ")),
       .hint =
           "start vxenstored-replicate.service there. After a restore, repeat 'vxs pool add NAME "
-          "ADDRESS' and 'vxs pool join' for a machine that is running. " +
+          "ADDRESS' and 'vxs pool join' for a machine that is running, or with your own etcd, run "
+          "'vxs pool confirm' on it. " +
           release_advice(hosts)};
 }
 

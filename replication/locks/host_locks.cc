@@ -313,6 +313,8 @@ Result<LockView> HostLocks::checked_view() {
     watches_.clear();
     return view;
   }
+  if (view->has_witness(machine_.host))
+    return rejected("this machine is a witness", "run this command on one of the pool's hosts");
   // A generation would not wait for this host's locks.
   if (!view->observation.members.contains(machine_.host))
     return rejected(not_a_member(machine_.host));

@@ -715,6 +715,7 @@ TEST_F(PoolLock, OnlyAHostThatWasRegisteredByHandAdoptsARestoredCluster) {
   EXPECT_THAT(c.confirm(), HasSubstr("'vxs pool join' here"));
   EXPECT_THAT(b.release(c.while_alive()), HasSubstr("sending heartbeats"));
   EXPECT_THAT(store.commit({}).error, HasSubstr("waiting for the locks of c."));
+  EXPECT_THAT(a.attach(), HasSubstr("your own etcd, run 'vxs pool confirm'"));
   join_all();
   sync_all();
   EXPECT_EQ(store.commit({}).error, "");
@@ -725,6 +726,10 @@ TEST_F(PoolLock, RestoredPoolReleasesAllMissingMachinesTogetherAndWithoutAFence)
   restore(FakeEtcd(etcd));
   EXPECT_EQ(a.sync() + b.sync(), "");
   EXPECT_THAT(a.release({.host = "c"}), HasSubstr("'vxs pool release c w --already-fenced'"));
+  const auto on_witness =
+      release_hosts(etcd, {"w", "1", "w", a.dir.path(), a.dir.path()}, {{.host = "c"}});
+  ASSERT_FALSE(on_witness);
+  EXPECT_THAT(on_witness.error().hint, HasSubstr("on one of the pool's hosts"));
   const auto reset = [] { return Result<void>(); };
   EXPECT_FALSE(release_hosts(etcd, a.machine, {{.host = "c", .fence = reset}, {.host = "w"}}));
   EXPECT_EQ(c.sync(), "");
