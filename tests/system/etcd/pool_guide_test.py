@@ -569,6 +569,7 @@ class Interruptions(PoolTest):
         # These are the command's first two steps.
         a.check(f"{ROOT} user delete host-a; {ROOT} user delete host-b")
         a.wait_for(f"{ROOT} member remove $({ROOT} member list | grep host-b | cut -d, -f1)", "removed")
+        a.check(f"{ROOT} put quorum yes")  # etcd saves its commit index only with the next entry.
         for host in (a, b):
             host.power_off()
         a.power_on()
