@@ -143,6 +143,8 @@ Result<void> HostFollower::follow_host(const CopyPlan& plan) {
     if (must_hold(plan, context_.name, host_) && (has_directory() || generation_ == 0))
       VXS_TRY(delete_older_than(generation_ + 1));
     VXS_TRY(delete_copy(repository_));
+  }
+  if (sharing_ == Sharing::kOptedOut || sharing_ == Sharing::kInMemory) {
     return rejected(
         host_ + " does not share its history",
         "run the command on that host. Sharing needs share-history = true and a history on disk");

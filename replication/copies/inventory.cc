@@ -11,7 +11,8 @@
 namespace vxs::replication {
 namespace {
 
-constexpr std::array<std::string_view, 3> kSharingNames{"shared", "opted-out", "not-recorded"};
+constexpr std::array<std::string_view, 4> kSharingNames{"shared", "in-memory", "opted-out",
+                                                        "not-recorded"};
 constexpr std::size_t kMaxStampBytes = 128, kMaxCopyErrorBytes = 400;
 /// Keeps the arithmetic on a peer's numbers from overflowing.
 constexpr std::int64_t kMaxPeerNumber = std::int64_t{1} << 52;
@@ -32,7 +33,7 @@ std::string format_offer(const Offer& offer) {
 Result<Offer> parse_offer(std::string_view text) {
   FieldReader fields(text);
   std::string name = fields.word("sharing");
-  if (name == "in-memory") name = sharing_name(Sharing::kOptedOut);  // from 0.4.0
+  if (fields.number<int>("redacted") != 0) name = sharing_name(Sharing::kOptedOut);  // from 0.4.0
   const auto* const sharing = std::ranges::find(kSharingNames, name);
   SourceState state{.stamp = fields.word("stamp"), .age_us = fields.number<std::int64_t>("age-us")};
   if (!fields.is_valid() || sharing == kSharingNames.end() || state.stamp.size() > kMaxStampBytes ||

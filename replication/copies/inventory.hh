@@ -25,7 +25,8 @@ inline constexpr std::string_view kMachinesRequest = "machines";
 
 enum class Sharing : std::uint8_t {
   kShared,
-  kOptedOut,     ///< share-history = false, or the history is in memory
+  kInMemory,     ///< nothing is offered, but the copies from before the switch remain
+  kOptedOut,     ///< all copies must be deleted
   kNotRecorded,  ///< the history is disabled, or the host runs another daemon
 };
 [[nodiscard]] std::string_view sharing_name(Sharing sharing);

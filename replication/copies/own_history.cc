@@ -1,5 +1,7 @@
 #include "replication/copies/own_history.hh"
 
+#include <unistd.h>
+
 #include <optional>
 #include <thread>
 
@@ -39,18 +41,25 @@ std::uint64_t OwnHistory::publish(const std::string& socket) {
 }
 
 OwnHistory::Description OwnHistory::describe(const config::Config& config) {
-  if (!config.share_history || config.history_storage == config::HistoryStorage::kMemory)
-    return {{.sharing = Sharing::kOptedOut}, {}};
+  if (!config.share_history) return {{.sharing = Sharing::kOptedOut}, {}};
   std::unique_lock lock(mutex_);
   sample(config.socket_path);
   Description own{{.sharing = is_recorded_ ? Sharing::kShared : Sharing::kNotRecorded},
                   repository_.empty() ? config.history_dir() : repository_};
   const std::int64_t age_us = meter_.age_us();
   lock.unlock();
-  // After a change of `storage` to "disk", the history stays in memory until the next boot.
+  // The daemon may not have applied a change of `storage` yet, in either direction.
+  const bool wants_memory = config.history_storage == config::HistoryStorage::kMemory;
   config::Config before = config;
-  before.history_storage = config::HistoryStorage::kMemory;
-  if (own.repository == before.history_dir()) return {{.sharing = Sharing::kOptedOut}, {}};
+  before.history_storage =
+      wants_memory ? config::HistoryStorage::kDisk : config::HistoryStorage::kMemory;
+  const bool is_pending = own.repository == before.history_dir();
+  if (wants_memory != is_pending) {
+    // A redaction cannot scan the copies from before the switch, so it deletes them.
+    const bool is_redacted =
+        ::access((own.repository + "/vxenstored/redact-rules").c_str(), F_OK) == 0;
+    return {{.sharing = is_redacted ? Sharing::kOptedOut : Sharing::kInMemory}, {}};
+  }
   own.offer.state =
       history_state(own.repository, age_us, config.history_max_age.count()).value_or(SourceState());
   return own;

@@ -333,11 +333,11 @@ class Copies(unittest.TestCase):
             note(a, "on-disk", holder)
             a.settings["storage"] = "memory"
             a.start()
-            wait_for_state(a, holder, "opted_out")
-            self.assertFalse(copy_of(a, holder).exists())
+            note(a, "until-the-reboot", holder)
             a.shut_down()
             a.boot()
             note(a, "volatile")
+            wait_for_state(a, holder, "in_memory")
             wait_for_fetch(b, a)
             self.assertNotIn("host-a", query(holder, "sweb1"))
             self.assertEqual(problems(b), "")
@@ -347,8 +347,13 @@ class Copies(unittest.TestCase):
             a.settings["storage"] = "disk"  # from the next boot
             a.start()
             wait_until(lambda: "does not share its history" in query(b, "fhost-a"), "the fetch is refused")
-            for path in copy_of(a, b), copy_of(a, holder), left_by_previous_release:
-                self.assertFalse(path.exists(), path)
+            self.assertFalse(left_by_previous_release.exists())
+            for copy in copy_of(a, b), copy_of(a, holder):
+                wait_until(lambda: has_value(copy, "on-disk"), "the history from before the switch is available")
+                self.assertFalse(stores(copy, "volatile"))
+            self.assertIn("before the switch to memory will be deleted", a.vxs("redact", "--yes", "/note").stdout)
+            for copy in copy_of(a, b), copy_of(a, holder):
+                wait_until(lambda: not copy.exists(), "the copy is deleted")
 
     def test_faults(self):
         with pool_with_holders(4) as (pool, good, no_git, no_space, no_directory):

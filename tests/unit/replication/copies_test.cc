@@ -96,6 +96,8 @@ TEST(CopyFiles, OnlyAMissingGenerationCountsAsZero) {
 TEST(CopyInventory, ExchangesOffersWithThePreviousRelease) {
   const Offer offer = parse_offer("sharing=in-memory stamp=a1 age-us=5 redacted=1").value();
   EXPECT_EQ(format_offer(offer), "sharing=opted-out stamp=a1 age-us=5 redacted=0");
+  EXPECT_EQ(parse_offer("sharing=in-memory stamp=a1 age-us=5 redacted=0").value().sharing,
+            Sharing::kInMemory);
 }
 
 TEST(CopyInventory, RejectsHostileEntries) {

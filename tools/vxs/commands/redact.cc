@@ -237,6 +237,11 @@ class Redactor {
       out_.write(
           fmt::format("The history is in memory. Any {}/history.git.before-* is not scanned.\n",
                       location_.state_dir));
+      if (location_.is_in_pool) {
+        out_.write(
+            "All the pool's copies from before the switch to memory will be deleted, once a\n"
+            "history server reaches this host. Check 'vxs pool copies' before you reboot it.\n");
+      }
     }
     out_.write(pool_copies_);
     out_.write("Archives and clones keep any values that they have already received.\n");
