@@ -334,6 +334,9 @@ class Sharer final : public HistorySharer {
       const client::HistoryNotice& notice, bool is_writing) {
     std::optional<std::pair<Member, HistoryReport>> best;
     for (const auto& [member, report] : peers()) {
+      // A standby may still be fetching from this host, and rely on its applied rules. A member
+      // that lacks one applies it itself after kHaCopyStaleAfter.
+      if (!std::ranges::includes(report.applied, own_.applied)) continue;
       if (needs_copy(member.name, notice, is_writing) &&
           now() >= term_.fetch_attempts[member.name].next_at &&
           (!best || is_better_copy(report, best->second, notice.journal_start)))

@@ -7,7 +7,8 @@
 // 3. The journal keeps the records that a reported copy lacks, up to kMaxRecordsForCopy. With rule
 //    2, a gap therefore disappears once the leader reaches a copy that has its records.
 // 4. A redaction is confirmed only when etcd has its rules.
-// 5. A report lists a rule as applied only if the copy holds no value that matches it.
+// 5. A report lists a rule as applied only if the copy holds no value that matches it. No later
+//    fetch brings one back, so other members can rely on a report that is out of date.
 #pragma once
 
 #include <functional>

@@ -232,6 +232,7 @@ class SharerProcess final : public HaRepository, public Etcd {
         peer.repository.seq == 0 || (world_.has_faults() && world_.chance(20)))
       return io_error("cannot fetch");
     repository_.follow(peer.repository);
+    check_applied_rules();
     if (view_.is_leader) ++pool_.result.adopted_copies;
     VXS_TRY(start_worker(stop));
     return true;
@@ -271,7 +272,11 @@ class SharerProcess final : public HaRepository, public Etcd {
     pool_.published.insert(report.rules.purged.begin(), report.rules.purged.end());
     for (const std::string& host : report.followers)
       pool_.member(ModelPool::number_of(host)).admitted_in.insert(report.term);
-    for (const std::string& rule : report.applied) {
+    check_applied_rules();
+  }
+
+  void check_applied_rules() {
+    for (const std::string& rule : member_.report.applied) {
       if (repository_.holds(rule)) world_.fail("invariant 5: a copy holds a redacted value");
     }
   }
