@@ -21,7 +21,7 @@
 namespace vxs::replication {
 namespace {
 
-/// An agent is considered abandoned after this many intervals without a heartbeat.
+/// An agent is presumed dead after this many intervals without a heartbeat.
 constexpr int kTtlIntervals = 5;
 /// A clean shutdown waits for the history servers to fetch the history, and then for etcd to take
 /// the VM list. Together, these must stay below the unit's TimeoutStopSec.

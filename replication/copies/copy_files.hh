@@ -24,8 +24,8 @@ namespace vxs::replication {
                                             CopyGeneration generation);
 [[nodiscard]] std::vector<std::string> hosts_with_generation(const std::string& directory);
 
-/// Measures the copies. Reserves the space that this machine's own histories
-/// and its journal may still need, but nothing for etcd.
+/// Measures the copies. Reserves the space that this machine's own histories and its journal may
+/// still need, but nothing for etcd.
 [[nodiscard]] CopySpace measure_copies(const client::CopyPaths& paths, const config::Config& config,
                                        const std::string& ha_history);
 

@@ -14,8 +14,7 @@ namespace {
 
 constexpr std::uint64_t kWholeDisk = std::uint64_t{1} << 52;
 
-/// Returns the entries for `host` of the history servers other than `self`, the most recent copy
-/// first.
+/// Returns the entries for `host` of the other history servers, the most recent copy first.
 std::vector<std::pair<Member, CopyEntry>> copies_elsewhere(const CopySurvey& survey,
                                                            const std::string& host,
                                                            const std::string& self) {

@@ -43,8 +43,7 @@ void check_host_copies(const CopySurvey& survey, const std::vector<PoolStore>& l
   const char* const add_server =
       "Name more history servers with 'vxs pool copies --servers NAME...'.";
   if (policy.servers.empty()) {
-    status.add("copy-stale", "All history servers of the hosts' histories have left the pool.",
-               add_server);
+    status.add("copy-stale", "All history servers have left the pool.", add_server);
   } else if (policy.servers.size() == 1 && policy.machines.size() > 1 &&
              is_live(policy.servers[0].name)) {
     status.add(

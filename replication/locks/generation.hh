@@ -71,8 +71,8 @@ struct Observation {
                                 const Observation& last, std::int64_t added_at);
 
 /// Returns the generation that etcd should have instead of `stored`: a new, blocked one if locks
-/// may have been lost, and otherwise the same one with the current cluster. REQUIRES: `last` was
-/// loaded before `stored` and `current` were read.
+/// may have been lost, and otherwise the same one with the current cluster.
+/// REQUIRES: `last` was loaded before `stored` and `current` were read.
 [[nodiscard]] LockGeneration check_generation(const LockGeneration& stored,
                                               const Observation& current, const Observation& last);
 

@@ -63,8 +63,8 @@ struct LocalLocks {
   [[nodiscard]] const LocalLock* find(const std::string& id) const;
 
   std::string id_prefix;  ///< random; the start of every holder ID that this record has issued
-  std::string
-      generation_id;  ///< the generation to which the host has last started to report its locks
+  /// The generation to which the host has last started to report its locks.
+  std::string generation_id;
   std::set<std::string> boots;  ///< of this machine, including the current one
   std::vector<LocalLock> locks;
   std::uint64_t version = 0;  ///< counts the changes of `locks`

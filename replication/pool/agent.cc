@@ -16,18 +16,18 @@ void Agent::queue_changes(Batch changes) {
 }
 
 bool Agent::has_queued_changes() const noexcept {
-  const auto* const mirroring = std::get_if<Publishing>(&phase_);
-  return mirroring != nullptr && !mirroring->queued.empty();
+  const auto* const publishing = std::get_if<Publishing>(&phase_);
+  return publishing != nullptr && !publishing->queued.empty();
 }
 
 Action Agent::step(Time now) {
   if (const auto* const poller = std::get_if<KeyPoller>(&phase_))
     return is_exiting_ ? Exit{} : poller->next(now);
-  auto& mirroring = std::get<Publishing>(phase_);
-  mirroring.is_sending_queued = has_queued_changes();
+  auto& publishing = std::get<Publishing>(phase_);
+  publishing.is_sending_queued = has_queued_changes();
   if (is_exiting_ && !has_queued_changes()) return send(next_key(LeaderKey::State::kStopped));
   if (!has_queued_changes() && now < next_heartbeat()) return Wait{next_heartbeat()};
-  return send(next_key(LeaderKey::State::kUp), mirroring.queued);
+  return send(next_key(LeaderKey::State::kUp), publishing.queued);
 }
 
 void Agent::on_read(Time sent_at, Time now, const Result<Page>& page) {
@@ -54,8 +54,8 @@ void Agent::try_to_acquire(const KeyPoller& poller) {
 }
 
 void Agent::on_committed(const Committed& /*committed*/) {
-  const auto* const mirroring = std::get_if<Publishing>(&phase_);
-  if (mirroring == nullptr || mirroring->is_sending_queued) phase_ = Publishing{};
+  const auto* const publishing = std::get_if<Publishing>(&phase_);
+  if (publishing == nullptr || publishing->is_sending_queued) phase_ = Publishing{};
   if (is_released(key().state)) interrupt(Exit{});
 }
 

@@ -14,7 +14,7 @@ class KeyPoller {
 
   /// Returns the next read, or a Wait until it is due.
   [[nodiscard]] Action next(Time now) const;
-  /// Processes the reply. Fails if the store has an unsupported format, or if it is an agent and
+  /// Processes the reply. Fails if the store has an unsupported format, or if it is a host's and
   /// `expects_agent` is false or vice versa.
   [[nodiscard]] Result<void> update(Time sent_at, Time now, const Page& page, bool expects_agent);
   /// Records that etcd did not reply, so that the holder may have been unable to send heartbeats.

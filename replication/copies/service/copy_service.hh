@@ -103,8 +103,7 @@ class CopyService {
   std::vector<std::jthread> threads_;
 };
 
-/// Queries the history servers once, for a command. Fails if etcd does, or if the credentials are
-/// invalid.
+/// Queries the history servers once, for a command. Fails without etcd or valid credentials.
 [[nodiscard]] Result<CopySurvey> survey_copies(Etcd& etcd, const std::string& host,
                                                const ClientOptions& credentials,
                                                const std::set<std::string>& skipped = {});

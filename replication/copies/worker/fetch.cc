@@ -116,6 +116,7 @@ class Fetcher {
                      copy_.reserved_bytes());
         VXS_TRY(earlier.open(""));
         earlier.record().max_bytes = (record_.max_bytes + 1) / 2;
+        // Like the HA store, an earlier copy discards any diverged commits.
         const auto fetched = fetch(earlier, source, /*is_ha_store=*/true, turn_);
         VXS_TRY(earlier.save());
         VXS_TRY(copy_.maintain_earlier());

@@ -266,8 +266,8 @@ class Reconciler {
   Rules rules_;
   std::map<EpochNumber, Match> matches_;
   std::vector<Epoch> rewound_;  // The parts of diverged epochs that the source has too.
-  bool is_source_authoritative_ =
-      false;  // The manifest replaces the copy's lists, instead of adding to them.
+  // The manifest replaces the copy's lists, instead of adding to them.
+  bool is_source_authoritative_ = false;
 };
 
 }  // namespace

@@ -128,8 +128,8 @@ class LogPrinter {
     store::ObjectId head;
   };
 
-  /// A machine that is not a holder updates a copy only on request. Reports when the host falls
-  /// silent, and when it returns.
+  /// A machine that is not a history server updates a copy only on request. Reports when the host
+  /// falls silent, and when it returns.
   Result<void> wait_for_copy() {
     context_.out.flush();
     if (!context_.out.is_open()) return {};

@@ -270,7 +270,7 @@ class PoolSearcher {
       auto reply =
           start_detached([paths = paths_, name] { return client::hosts_without_vm(paths, name); });
       if (reply.wait_for(patience()) != std::future_status::ready) {
-        server_error_ = "no history server of the copies replied in time";
+        server_error_ = "no history server replied in time";
       } else if (const auto without = reply.get(); !without) {
         server_error_ = without.error().text();
       } else {
