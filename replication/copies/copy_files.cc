@@ -41,6 +41,17 @@ std::uint64_t size_of_packs(const std::string& repository) {
   return bytes;
 }
 
+/// Returns the largest size that the file system has had, given its current `size`. ZFS reports a
+/// smaller one as other datasets grow, which must not delete copies.
+std::uint64_t record_largest_size(const std::string& directory, std::uint64_t size) {
+  const auto env = make_posix_env();
+  const std::string path = directory + "/disk-size";
+  const auto saved = parse_integer<std::uint64_t>(env->read_file(path).value_or(""));
+  if (saved && *saved >= size) return *saved;
+  (void)write_state_file(*env, path, std::to_string(size));
+  return size;
+}
+
 }  // namespace
 
 Result<void> create_copy(const std::string& repository) {
@@ -111,7 +122,8 @@ CopySpace measure_copies(const client::CopyPaths& paths, const config::Config& c
       space.copies[host] = {record->bytes, record->wanted_bytes};
   }
   const DiskSpace disk = make_posix_env()->space(config::nearest_existing_path(paths.directory));
-  space.limit = config::history_max_bytes(config.copies_max_size, /*in_memory=*/false, disk);
+  const DiskSpace largest{.total = record_largest_size(paths.directory, disk.total)};
+  space.limit = config::history_max_bytes(config.copies_max_size, /*in_memory=*/false, largest);
   space.free_bytes = disk.free;
   space.reserved_bytes = config.keep_free.bytes(disk);
   const dev_t file_system = file_system_of(paths.directory);

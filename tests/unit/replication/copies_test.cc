@@ -7,6 +7,8 @@
 #include "replication/copies/copy_files.hh"
 #include "replication/copies/host_follower.hh"
 #include "replication/copies/inventory.hh"
+#include "store/base/read_text.hh"
+#include "store/base/replace_file.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::replication {
@@ -91,6 +93,18 @@ TEST(CopyFiles, OnlyAMissingGenerationCountsAsZero) {
   EXPECT_EQ(std::filesystem::status(path).permissions(), std::filesystem::perms{0644});
   std::filesystem::resize_file(path, 0);
   EXPECT_FALSE(read_generation(repository));
+}
+
+TEST(CopyFiles, LimitDoesNotShrinkWithTheFileSystem) {
+  const support::TempDir dir;
+  const client::CopyPaths paths{dir.path() + "/socket", dir.path()};
+  const std::string record = dir.path() + "/disk-size";
+  config::Config config;
+  config.copies_max_size = {.percent = 1, .mib = 1U << 30U};
+  const std::uint64_t limit = measure_copies(paths, config, "").limit;
+  const std::uint64_t size = std::stoull(read_text(record).value());
+  ASSERT_TRUE(replace_file(record, std::to_string(size * 1000)));
+  for (int round = 0; round < 2; ++round) EXPECT_GT(measure_copies(paths, config, "").limit, limit);
 }
 
 TEST(CopyInventory, ExchangesOffersWithThePreviousRelease) {
