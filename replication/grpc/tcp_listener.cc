@@ -50,8 +50,7 @@ Result<Descriptor, int> listen_tcp(const std::string& host, const std::string& p
 }  // namespace
 
 bool is_numeric_and_local(const std::string& address) {
-  const auto probe = listen_tcp(host_part(address), "0", AI_NUMERICHOST);
-  return probe || (probe.error() != EADDRNOTAVAIL && probe.error() != EAFNOSUPPORT);
+  return listen_tcp(host_part(address), "0", AI_NUMERICHOST).has_value();
 }
 
 Result<std::unique_ptr<TcpListener>> TcpListener::start(const std::string& address,

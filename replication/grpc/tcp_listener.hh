@@ -11,7 +11,7 @@
 
 namespace vxs::replication {
 
-/// Returns whether the host in "HOST:PORT" is an IP address of this machine. Does not block.
+/// Returns whether the host in "HOST:PORT" is an IP address that can be bound now. Does not block.
 [[nodiscard]] bool is_numeric_and_local(const std::string& address);
 
 /// The peers are not authenticated, so a connection is closed immediately if half of the process's
