@@ -232,7 +232,13 @@ class Sharer final : public HistorySharer {
     warn_once("follow the leader", is_stale ? io_error(own_.error) : Result<void>());
     const bool is_complete = followed.value_or(false);
     if (is_complete && !copy_.has_earlier_copies()) own_.applied = own_.rules.purged;
-    if (is_complete || is_stale) maintain_if_due();
+    if (is_complete || is_stale || may_close_gap()) maintain_if_due();
+  }
+
+  /// Returns true if the leader has a gap that this copy lacks, and so may be waiting for it.
+  [[nodiscard]] bool may_close_gap() const {
+    const auto leader = reports_.find(view_.leader);
+    return leader != reports_.end() && own_.last_missing < leader->second.last_missing;
   }
 
   /// Returns true if the copy now has the leader's deletions.
@@ -335,7 +341,7 @@ class Sharer final : public HistorySharer {
     std::optional<std::pair<Member, HistoryReport>> best;
     for (const auto& [member, report] : peers()) {
       // A standby may still be fetching from this host, and rely on its applied rules. A member
-      // that lacks one applies it itself after kHaCopyStaleAfter.
+      // that lacks one applies it first; see stand_by().
       if (!std::ranges::includes(report.applied, own_.applied)) continue;
       if (needs_copy(member.name, notice, is_writing) &&
           now() >= term_.fetch_attempts[member.name].next_at &&
