@@ -325,6 +325,8 @@ void Endpoints::discover() {
            std::ranges::count(seeds_, each.url) == 0;
   });
   add(urls);
+  // `vxs pool join` deletes the cache while clients of the obsolete cluster are still running.
+  if (std::exchange(discovered_, urls) == urls && cache_error_.empty()) return;
   cache_error_ =
       update_endpoint_cache(options_.endpoint_cache, format_endpoint_cache(seeds_, urls));
 }

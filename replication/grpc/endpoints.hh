@@ -94,6 +94,7 @@ class Endpoints {
   EtcdMembership cluster_;           ///< the cluster in use; initially without members
   bool views_changed_ = true;        ///< since cluster_ was chosen
   Clock::duration first_connect_{};  ///< the time that the first choice of a cluster took
+  std::vector<EtcdUrl> discovered_;  ///< as last saved in the cache
   std::string cache_error_;
 };
 

@@ -126,6 +126,23 @@ TEST(EtcdClient, OutlivesItsOnlySeedAndReportsEachLoss) {
   }));
 }
 
+TEST(EtcdClient, DoesNotRestoreTheCacheThatAJoinHasDeleted) {
+  EtcdCluster cluster(2, kShortElection);
+  const support::TempDir dir;
+  replication::ClientOptions options;
+  options.members = cluster.addresses();
+  options.endpoint_cache = dir.path() + "/endpoints";
+  const auto etcd = *replication::connect(options);
+  const auto rediscover = [&etcd] {
+    return reports_health(*etcd, [](const auto& health) { return count_failed(health) == 0; }) &&
+           becomes_readable(*etcd);
+  };
+  ASSERT_TRUE(rediscover());
+  ASSERT_TRUE(std::filesystem::remove(options.endpoint_cache));
+  ASSERT_TRUE(rediscover());
+  EXPECT_FALSE(std::filesystem::exists(options.endpoint_cache));
+}
+
 TEST(EtcdClient, NeverUsesMemberThatWasForcedIntoNewCluster) {
   EtcdCluster cluster(3, kShortElection);
   const auto etcd = cluster.connect();
