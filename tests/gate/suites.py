@@ -185,7 +185,9 @@ SUITES = [
           """for etcd in '' tests/system/etcd/with-etcd-3.5; do
                part $etcd /usr/bin/python3 tests/system/etcd/procedures_test.py --seed $VXS_SEED --runs $size
              done
-             part /usr/bin/python3 tests/system/etcd/procedures_test.py unseen-restore""", 2, locks="etcd-3.5"),
+             for schedule in old-cluster unseen-restore; do
+               part /usr/bin/python3 tests/system/etcd/procedures_test.py $schedule
+             done""", 2, locks="etcd-3.5"),
     Suite("packages", "soak", 3, ONE, "Run {} random package lifecycles, and test the RPM",
           'sized size tests/system/packages/lifecycle "$build"', 10),
     Suite("fuzz", "soak", 20, BOTH, "Run each fuzzer for {} s",

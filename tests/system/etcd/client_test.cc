@@ -7,6 +7,7 @@
 #include <chrono>
 #include <csignal>
 #include <ctime>
+#include <filesystem>
 
 #include "replication/grpc/certificate.hh"
 #include "tests/support/eventually.hh"
