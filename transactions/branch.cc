@@ -4,6 +4,8 @@
 #include <cstring>
 #include <utility>
 
+#include "protocol/path.hh"
+
 namespace vxs::transactions {
 namespace {
 
@@ -16,6 +18,21 @@ constexpr std::size_t kLogCopies = 2;
 constexpr std::size_t kTouchedBytes = 48;
 /// The cost of blame(), which searches all recent changes.
 constexpr std::size_t kBlameSteps = 20;
+
+/// Returns whether `change` gives a destroyed domain a node, or an entry on its own domain path.
+/// Recovery and the history would take that entry as evidence that the domain is alive.
+bool revives_domain(const store::Change& change) {
+  if (change.kind != store::ChangeKind::kSetPerms) return false;
+  const store::PermSet& perms = *change.perms;
+  if (perms.has_dead_owner()) return true;
+  if (perms.visible_count() == perms.entries().size()) return false;
+  const std::vector<protocol::PermEntry> alive = perms.visible_entries();
+  return std::ranges::any_of(perms.entries(), [&](const protocol::PermEntry& entry) {
+    std::string domain_path;
+    protocol::append_domain_path(entry.domid, domain_path);
+    return domain_path == change.path && std::ranges::find(alive, entry) == alive.end();
+  });
+}
 
 std::size_t size_in_log(const Operation& operation) noexcept {
   const std::size_t perms =
@@ -390,9 +407,9 @@ std::optional<Conflict> Branch::find_dead_domain_conflict() const {
     return Conflict{.path = std::string(log_[*position].operation.path),
                     .request = OperationKind::kGetPerms};
   }
-  // In the retry, this SET_PERMS fails with ENOENT or names a new domain.
+  // In the retry, this SET_PERMS fails with ENOENT or no longer names that domain.
   for (const store::Change& change : work_->changes()) {
-    if (change.kind == store::ChangeKind::kSetPerms && change.perms->has_dead_owner())
+    if (revives_domain(change))
       return Conflict{.path = std::string(change.path), .request = OperationKind::kSetPerms};
   }
   return std::nullopt;

@@ -161,8 +161,13 @@ void Transaction::check_request(const Operation& operation, const Reply& reply) 
 
 bool Transaction::gives_node_to_dead_domain() const {
   return std::ranges::any_of(log_, [this](const Entry& entry) {
-    return entry.operation.kind == OperationKind::kSetPerms && entry.reply == kOk &&
-           !entry.is_refused && world_->is_dead(entry.operation.perms.front());
+    const Operation& operation = entry.operation;
+    const auto is_home_of_dead_domain = [&](const protocol::PermEntry& perm) {
+      return world_->is_dead(perm) && operation.path == fmt::format("/local/domain/{}", perm.domid);
+    };
+    return operation.kind == OperationKind::kSetPerms && entry.reply == kOk && !entry.is_refused &&
+           (world_->is_dead(operation.perms.front()) ||
+            std::ranges::any_of(operation.perms, is_home_of_dead_domain));
   });
 }
 
