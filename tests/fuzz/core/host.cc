@@ -249,6 +249,13 @@ void Host::start_daemon() {
     options.max_event_bytes = kSmallEventLimit;
     options.snapshot_limits = {.bases = 2, .bytes = 16 * 1024, .steps = 4};
   }
+  // Only a unique ID distinguishes a domain with a blank page and no channel from its successor
+  // (docs/explanation/durability.md).
+  for (DomId domid = 1; domid <= kGuests && !options_.has_unique_ids; ++domid) {
+    if (clients_[domid].id() != 0 && !rings_[domid].has_channel && page(domid).features() == 0 &&
+        page(domid).load(protocol::kRingReqCons) == 0)
+      destroy_domain(domid);
+  }
   trace("the daemon starts");
   fail_xen(false, conditions_.xen_fails_mappings);  // without a domain list, the start fails
   machine_.xen.simulate_daemon_crash(true);
