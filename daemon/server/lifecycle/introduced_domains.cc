@@ -85,6 +85,8 @@ Result<void, ErrorCode> IntroducedDomains::enable_ring(DomId domid) {
   Connection* const connection = connection_of(domid);
   if (connection == nullptr) return tl::unexpected(ErrorCode::kNoent);
   const bool was_disabled = connections_.is_disabled_for_crashes(*connection);
+  // The page cannot be reset now, and a restart would forget to do so later.
+  if (was_disabled && connection->unattached) return tl::unexpected(ErrorCode::kBusy);
   crashes_.forget(domid);
   if (!was_disabled) return {};
   connections_.reset_ring(*connection);
