@@ -11,6 +11,8 @@
 #include <thread>
 
 #include "tests/integration/daemon/update/swap/swap_fixture.hh"
+#include "tests/support/processes.hh"
+
 
 namespace vxs::test {
 namespace {
@@ -40,6 +42,17 @@ class GuestsDuringSwap : public SwapFixture, public testing::WithParamInterface<
     swap_to_vxenstored();
     if (GetParam() == Direction::kToVxenstored || HasFatalFailure()) return;
     ASSERT_EQ(::kill(daemon_pid(), SIGKILL), 0);
+  }
+    pid_t history_pid() const {
+    pid_t found = 0;
+    const auto find = [&] {
+      for (const pid_t child : support::children_of(pid())) {
+        if (support::is_history_process(child)) found = child;
+      }
+      return found != 0;
+    };
+    if (!support::eventually(find)) throw std::runtime_error("no history process:\n" + output());
+    return found;
   }
   // Waits until the daemon has consumed all data in the request ring.
   static bool wait_until_consumed(FakeGuest& guest) {
@@ -243,12 +256,17 @@ TEST_P(GuestsDuringSwap, F7_GuestDestroyedDuringSwapIsReleasedOnce) {
   ASSERT_EQ(control(requester, {"-f", GetParam() == Direction::kToStock ? stock_binary()
                                                                         : vxenstored_binary()}),
             "OK");
+    // After its last flush, vxenstored waits 200 ms for a history process that does not respond.
+  const bool is_delayed = GetParam() == Direction::kToStock;
+  if (is_delayed) support::stop_process(history_pid());
   requester.send({.type = support::kControl,
                   .req_id = 0,
                   .tx_id = 0,
                   .payload = zstrings({"live-update", "-s"})});
+  const auto early_reply = requester.receive(is_delayed ? 100ms : 0ms);
   machine().destroy(3);
-  EXPECT_EQ(requester.reply().payload, zstrings({"OK"}));
+  EXPECT_EQ((early_reply ? *early_reply : requester.reply()).payload, zstrings({"OK"}));
+
   EXPECT_TRUE(machine().wait_until_gone(3));
   dom0.wait_for_event();
   EXPECT_THAT(dom0.drain(100ms), ElementsAre(kReleased));
