@@ -36,7 +36,8 @@ class IntroducedDomains {
   /// Implements RESUME (B15, F13). Fails with kNoent if the domain is not introduced.
   [[nodiscard]] Result<void, protocol::ErrorCode> resume(DomId domid);
   /// Resets a guest's crash count. If its ring is disabled for crashes, starts a new session on it,
-  /// as a repeated INTRODUCE would. Fails with kNoent if the domain is not introduced.
+  /// as a repeated INTRODUCE would. Fails with kNoent if the domain is not introduced, and with
+  /// kBusy if its disabled ring is not attached.
   [[nodiscard]] Result<void, protocol::ErrorCode> enable_ring(DomId domid);
   /// Returns the guests whose rings are disabled for crashes, in ascending order.
   [[nodiscard]] std::vector<DomId> disabled_guests() const;

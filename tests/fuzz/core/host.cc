@@ -387,6 +387,9 @@ void Host::request_in(const daemon::Peer& peer, const protocol::Header& header,
 void Host::reply_queued(const daemon::Peer& peer, bool ok, std::string_view payload) {
   const Reply reply = to_reply(ok, payload);
   trace("  connection {} is answered {}", peer.id, reply);
+  // A failed RELEASE can discard the transactions while a request waits for the journal.
+  if (reply == "ENOENT" && model_.world().has_ended(peer.caller.domid))
+    note_lost_transactions(peer.caller.domid, peer.id);
   model_.on_reply(peer.id, reply);
   if (Client* const client = find_client(peer.id)) client->on_reply(reply);
   crash_point();
