@@ -49,6 +49,11 @@ struct HistoryCommit {
   [[nodiscard]] std::optional<RecordRange> record_range() const { return message.range; }
   [[nodiscard]] bool is_merge() const noexcept { return parents.size() > 1; }
   [[nodiscard]] bool is_boundary() const noexcept { return message.reason == kBoundaryReason; }
+  /// Whether the commit has a whole state instead of a list of changes, as after a takeover, an
+  /// import, a gap, a reset or an expiry. Any VM can start or end in it.
+  [[nodiscard]] bool is_snapshot() const noexcept {
+    return !message.reason.empty() || message.gap || message.is_reset();
+  }
   [[nodiscard]] bool is_failed_transaction() const noexcept {
     return message.outcome || message.conflict || message.has_malformed(TrailerKey::kOutcome) ||
            message.has_malformed(TrailerKey::kConflictsWith);

@@ -207,8 +207,8 @@ class InstanceFinder {
           if (commit.event() == Op::kRefused) return true;
           const TreeView tree(repository_, commit.tree);
           std::optional<DomId> domid;
-          if (commit.is_boundary() || commit.message.gap) {
-            const auto existing = find_at_boundary(commit.tree);
+          if (commit.is_snapshot()) {
+            const auto existing = find_in_snapshot(commit.tree);
             if (!existing) {
               from = tl::make_unexpected(existing.error());
               return false;
@@ -272,7 +272,7 @@ class InstanceFinder {
  private:
   [[nodiscard]] bool is_ended_by_snapshot(const DomainInstance& instance,
                                           const HistoryCommit& commit) const {
-    if (!commit.is_boundary() && !commit.message.gap && !commit.message.is_reset()) return false;
+    if (!commit.is_snapshot()) return false;
     const TreeView tree(repository_, commit.tree);
     if (!instance_exists(tree, instance).value_or(true)) return true;
     // 0.3.0 kept the creation keys across a reboot within a gap.
@@ -292,8 +292,8 @@ class InstanceFinder {
     return linked == spec_.uuid || (is_related && vm_identity_in(tree, domid).uuid == spec_.uuid);
   }
 
-  /// Finds an instance whose start has expired.
-  Result<std::optional<DomId>> find_at_boundary(const ObjectId& root) {
+  /// Finds an instance whose start is not recorded.
+  Result<std::optional<DomId>> find_in_snapshot(const ObjectId& root) {
     if (!spec_.name.empty()) return find_named(root);
     const std::string file = domain_file(repository_, root, *spec_.domid);
     const auto incarnation = parse_integer<Incarnation>(domain_file_value(file, "incarnation"));
@@ -301,7 +301,7 @@ class InstanceFinder {
   }
 
   [[nodiscard]] bool may_start_instance(const CommitKey& key) const {
-    if (key.kind == CommitKey::Kind::kSubtree) return key.text == "/";  // Possibly a boundary.
+    if (key.kind == CommitKey::Kind::kSubtree) return key.text == "/";  // Possibly a snapshot.
     if (!spec_.uuid.empty()) {  // A domain that was never introduced has a name but no events.
       return key.kind == CommitKey::Kind::kDomainEvent || key.kind == CommitKey::Kind::kVmName;
     }
@@ -428,6 +428,40 @@ Result<std::vector<protocol::PermEntry>> visible_permissions(
 
 std::string vm_name_in(const TreeView& tree, DomId domid) {
   return format_vm_name(full_name_in(tree, domid));
+}
+
+Result<std::vector<NamedGuest>> list_named_guests(const TreeView& tree, Seq seq) {
+  std::vector<NamedGuest> guests;
+  const auto domains = VXS_TRY(tree.find(xen::kDomainsPath));
+  if (!domains) return guests;
+  const auto children = VXS_TRY(tree.children(*domains));
+  for (const HistoryChild& child : children) {
+    const DomId domid = parse_integer<DomId>(child.name).value_or(0);
+    const auto node = VXS_TRY(tree.find(xen::domain_path(domid, "name")));
+    if (domid == 0 || !node) continue;
+    std::string name = VXS_TRY(tree.value(*node));
+    guests.push_back({std::move(name), domid, seq});
+  }
+  return guests;
+}
+
+Result<std::vector<NamedGuest>> list_guests_in_snapshots(const Repository& repository,
+                                                         const ObjectId& as_of) {
+  const auto is_root = [](const CommitKey& key) {
+    return key.kind == CommitKey::Kind::kSubtree && key.text == "/";
+  };
+  const ChainQuery query{.key_filters = {is_root}, .prune = prune_all_but_starts};
+  std::vector<std::pair<ObjectId, Seq>> trees;
+  VXS_TRY(walk_records(repository, as_of, query, [&](const HistoryCommit& commit) {
+    if (commit.is_snapshot()) trees.emplace_back(commit.tree, commit.message.newest_seq());
+    return true;
+  }));
+  std::vector<NamedGuest> guests;
+  for (const auto& [tree, seq] : trees) {
+    const auto found = VXS_TRY(list_named_guests({repository, tree}, seq));
+    guests.insert(guests.end(), found.begin(), found.end());
+  }
+  return guests;
 }
 
 VmIdentity vm_identity_in(const TreeView& tree, DomId domid) {

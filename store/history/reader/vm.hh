@@ -100,6 +100,18 @@ struct NameAndDomid {
 /// Returns a VM's name in `tree`, formatted as in commit messages, or "" if it has none.
 [[nodiscard]] std::string vm_name_in(const TreeView& tree, DomId domid);
 
+struct NamedGuest {
+  std::string name;  ///< Neither escaped nor truncated.
+  DomId domid = 0;
+  Seq seq = 0;  ///< A revision at which the guest had this name.
+};
+/// Lists the guests in `tree`, which is the state at `seq`. Errors: kIo.
+[[nodiscard]] Result<std::vector<NamedGuest>> list_named_guests(const TreeView& tree, Seq seq);
+/// Lists the guests of each snapshot up to `as_of`, newest first. A search of the index for a name
+/// also needs this list, because the index has only the names that a request set. Errors: kIo.
+[[nodiscard]] Result<std::vector<NamedGuest>> list_guests_in_snapshots(const Repository& repository,
+                                                                       const ObjectId& as_of);
+
 /// Formats labels that find_vm() accepts: "web1 (dom7)", or "dom7" if the name is unknown. Caches
 /// one name for each domain instance, because callers print many labels. `repository` must outlive
 /// this object.

@@ -79,7 +79,8 @@ class StartSnapshot {
 
   /// Reads the nodes as they were when the start ended, before any teardown.
   Result<void> read(const reader::Repository& repository) {
-    if (vm_.has_expired_start) {
+    // An ingested dump has no starts, so its VMs are compared as they are.
+    if (vm_.created_at.is_inferred && vm_.has_shutdown_events) {
       return not_found(fmt::format("cannot compare the start of {}: its history is missing",
                                    instance_label(vm_)));
     }

@@ -7,10 +7,10 @@
 #include <string_view>
 
 #include "protocol/escape.hh"
-#include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/history/format/message_parts.hh"
 #include "store/history/reader/commit_chain.hh"
+#include "store/history/reader/vm.hh"
 #include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 #include "tools/vxs/context/missing.hh"
@@ -31,7 +31,10 @@ class NameLister {
       : context_(context), limit_(limit), repository_(repository) {}
 
   Result<void> run(const store::ObjectId& head) {
-    VXS_TRY(add_existing(head));
+    const auto newest = VXS_TRY(reader::read_commit_head(repository_, head));
+    const auto existing =
+        VXS_TRY(reader::list_named_guests({repository_, newest.tree}, newest.seq));
+    for (const reader::NamedGuest& guest : existing) add(guest.name);
     Result<void> status;
     const auto visit_part = [&](const store::IndexPart& part, std::size_t first,
                                 const reader::CommitIdLookup& id_of) {
@@ -40,8 +43,8 @@ class NameLister {
     };
     VXS_TRY(reader::walk_index_parts(repository_, head, visit_part));
     if (!status || is_done()) return status;
-    const auto expired = VXS_TRY(reader::find_removed(repository_, head));
-    for (const reader::MissingRange& range : expired) VXS_TRY(add_existing(range.boundary));
+    const auto unindexed = VXS_TRY(reader::list_guests_in_snapshots(repository_, head));
+    for (const reader::NamedGuest& guest : unindexed) add(guest.name);
     if (seen_.empty()) return no_results(repository_, {}, "no named VMs in the history");
     return note_missing(context_, repository_, {});
   }
@@ -49,19 +52,6 @@ class NameLister {
  private:
   [[nodiscard]] bool is_done() const {
     return !context_.out.is_open() || (limit_ != 0 && seen_.size() >= limit_);
-  }
-
-  /// Adds the VMs that exist in `head`. The index lacks those that are older than the history.
-  Result<void> add_existing(const store::ObjectId& head) {
-    const auto tree = VXS_TRY(tree_at(repository_, head));
-    const auto domains = VXS_TRY(tree.find(xen::kDomainsPath));
-    if (!domains) return {};
-    const auto children = VXS_TRY(tree.children(*domains));
-    for (const reader::HistoryChild& child : children) {
-      const DomId domid = parse_integer<DomId>(child.name).value_or(0);
-      if (domid != 0) VXS_TRY(add_node(tree, xen::domain_path(domid, "name")));
-    }
-    return {};
   }
 
   /// Takes each name from the index if the commit set only that name and the index has all of it.

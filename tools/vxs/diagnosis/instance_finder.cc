@@ -18,6 +18,7 @@
 #include "store/history/reader/timeline.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/tree_view.hh"
+#include "store/history/reader/vm.hh"
 #include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
@@ -168,13 +169,9 @@ class InstanceScanner {
           return true;
         }));
     for (const DomId domid : matching) other_names_.erase(domid);
-    // A name that was set before a boundary is not in the index.
-    const auto expired = VXS_TRY(reader::find_removed(repository_, newest.id));
-    for (const reader::MissingRange& range : expired) {
-      const auto boundary = VXS_TRY(reader::read_commit_head(repository_, range.boundary));
-      const auto existing = VXS_TRY(list_domain_paths(
-          {repository_, boundary.tree}, [&](DomId domid) { return other_names_.contains(domid); }));
-      for (const auto& [domid, node] : existing) other_names_.erase(domid);
+    const auto unindexed = VXS_TRY(reader::list_guests_in_snapshots(repository_, newest.id));
+    for (const reader::NamedGuest& guest : unindexed) {
+      if (guest.name == query_.name) other_names_.erase(guest.domid);
     }
     return {};
   }

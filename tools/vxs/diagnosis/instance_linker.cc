@@ -160,6 +160,7 @@ Result<std::optional<InstanceLinker::Predecessor>> InstanceLinker::find_predeces
   reader::ChainQuery query{.key_filters = {[&](const CommitKey& key) {
                              return key.kind == CommitKey::Kind::kVmName && key.text == name;
                            }},
+                           .up_to_seq = start.seq,
                            .prune = reader::prune_other_kinds(CommitKey::Kind::kVmName)};
   if (is_recent)
     query.since_us = start.time_us - diagnosis::kCrashLoopUptime - diagnosis::kTeardownTime;
@@ -167,6 +168,7 @@ Result<std::optional<InstanceLinker::Predecessor>> InstanceLinker::find_predeces
   Seq named_seq = 0;
   const auto names_vm = [&](const reader::HistoryCommit& record,
                             const store::RequestTrailer& request) {
+    if (record.id == start.id || record.seq() > start.seq) return false;
     const diagnosis::NodeRole role = diagnosis::classify_node(request.path);
     if (role.key != "name" || request.new_value() != name || record.message.domid() == role.domid)
       return false;
@@ -174,7 +176,16 @@ Result<std::optional<InstanceLinker::Predecessor>> InstanceLinker::find_predeces
     named_seq = record.seq();
     return true;
   };
-  VXS_TRY(find_recent_request(repository_, start.parent, query, names_vm));
+  // A search from the head shares its index parts with the searches for other VMs.
+  VXS_TRY(find_recent_request(repository_, head_, query, names_vm));
+  if (!is_recent) {
+    const auto unindexed = VXS_TRY(reader::list_guests_in_snapshots(repository_, head_));
+    for (const reader::NamedGuest& guest : unindexed) {
+      if (guest.name != vm.first_name || guest.seq <= named_seq || guest.seq >= start.seq) continue;
+      domid = guest.domid;
+      named_seq = guest.seq;
+    }
+  }
   if (!domid) return std::nullopt;
   const auto found = VXS_TRY(diagnose_alone(*domid, named_seq, start.parent, start.time_us));
   if (!found) return std::nullopt;

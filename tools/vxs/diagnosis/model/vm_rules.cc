@@ -365,8 +365,9 @@ class VmRules {
   [[nodiscard]] std::optional<Finding> crash() const {
     if (is_in_loop()) return loop();
     if (!vm_.has_crashed()) return std::nullopt;
-    const std::optional<Stamp> last = vm_.last_guest_step();
-    const bool is_early = !last || cutoff_.at.time_us - last->time_us < kDriverLoadTime;
+    const Stamp last = vm_.last_guest_step().value_or(vm_.last_setup_step());
+    const bool is_early =
+        !vm_.created_at.is_inferred && cutoff_.at.time_us - last.time_us < kDriverLoadTime;
     const bool has_disk = std::ranges::any_of(vm_.devices, [](const DeviceRecord& device) {
       return device.device_class == "vbd" && device.connected_at;
     });

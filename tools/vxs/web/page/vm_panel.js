@@ -128,6 +128,7 @@ function findHealthyPeer(instances, instance) {
     (deviceClasses(item) === deviceClasses(instance) ? 0 : 1e15);
   return instances
     .filter((item) => item.verdict === 'healthy' && item.devices.length > 0)
+    .filter((item) => item.start_time || !instance.start_time)
     .sort((a, b) => distance(a) - distance(b))[0];
 }
 
