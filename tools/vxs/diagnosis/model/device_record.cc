@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <ranges>
 
 #include "store/history/format/placeholders.hh"
 #include "store/xen/device.hh"
@@ -74,11 +75,26 @@ void set_disabled(DeviceRecord& device, bool is_disabled, const Stamp& stamp) {
   add_step(device, Component::kToolstack, stamp, is_disabled ? "disabled" : "enabled");
 }
 
+/// Whether the backend is Closing because of an error in the current handshake.
+bool has_backend_given_up(const DeviceRecord& device) {
+  if (device.state.backend != Xenbus::kClosing || device.state.is_detaching) return false;
+  for (const DeviceStep& step : device.steps | std::views::reverse) {
+    if (step.state.frontend == Xenbus::kInitialising) break;
+    if (step.component != Component::kBackend) continue;
+    if (step.is_error) return true;
+    if (step.state.backend != Xenbus::kClosing) break;
+  }
+  return false;
+}
+
 void set_state(DeviceRecord& device, Component side, const std::string& value, const Stamp& stamp) {
   Xenbus& current = side == Component::kFrontend ? device.state.frontend : device.state.backend;
   const Xenbus state = parse_xenbus(value);
   if (state == current) return;
-  current = state;
+  // Only a new handshake repairs a fatal error, but netback writes Connected even after one.
+  const bool is_false_success = side == Component::kBackend && state == Xenbus::kConnected &&
+                                !stamp.is_inferred && has_backend_given_up(device);
+  if (!is_false_success) current = state;
   if (side == Component::kBackend) device.state.is_withdrawn = false;
   if (device.state.is_connected() && !device.connected_at) {
     device.state.was_connected = true;

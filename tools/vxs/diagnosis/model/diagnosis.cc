@@ -217,6 +217,18 @@ void add_earlier_failures(Diagnosis& diagnosis, std::span<const DeviceAssessment
   }
 }
 
+/// Error nodes outlive a reconnection, so a snapshot does not show whether one still applies.
+void note_undated_errors(Diagnosis& diagnosis) {
+  for (const Device& device : diagnosis.devices) {
+    if (device.outcome != Outcome::kConnected) continue;
+    for (const DeviceStep& step : device.record.steps) {
+      if (step.is_error && step.stamp.is_inferred && step.component == Component::kBackend)
+        diagnosis.notes.push_back(fmt::format("the backend of {} has an error of unknown age: {}",
+                                              device.record.name(), step.text));
+    }
+  }
+}
+
 void find_phase(Diagnosis& diagnosis) {
   const Lifecycle& vm = diagnosis.vm;
   // A VM that is starting waits for the device that is furthest behind.
@@ -526,6 +538,7 @@ Diagnosis diagnose(const InstanceHistory& history, std::span<const Finding> stub
   rank_findings(vm, diagnosis.findings);
   find_phase(diagnosis);
   add_earlier_failures(diagnosis, devices);
+  note_undated_errors(diagnosis);
   note_previous_run(diagnosis);
   add_notes(diagnosis);
   return diagnosis;

@@ -441,13 +441,20 @@ class VmRules {
     return finding;
   }
 
+  [[nodiscard]] bool has_unreached_boot_device() const {
+    for (std::size_t i = 0; i < devices_.size(); ++i) {
+      if (devices_[i].outcome == Outcome::kNotReached && !vm_.devices[i].is_hotplugged) return true;
+    }
+    return false;
+  }
+
   /// A guest that cannot boot may power off or reboot instead of reporting a crash.
   [[nodiscard]] std::optional<Finding> early_shutdown() const {
     const bool is_voluntary = cutoff_.kind == Cutoff::Kind::kGuestStopped && !vm_.has_crashed() &&
                               vm_.requests.empty() &&
                               vm_.shutdown_reason != ShutdownReason::kSuspend && !vm_.is_partial &&
                               !vm_.created_at.is_inferred;
-    if (!is_voluntary || !has_device(Outcome::kNotReached) || has_device(Outcome::kFailed) ||
+    if (!is_voluntary || !has_unreached_boot_device() || has_device(Outcome::kFailed) ||
         has_device(Outcome::kUnknown))
       return std::nullopt;
     Finding finding =

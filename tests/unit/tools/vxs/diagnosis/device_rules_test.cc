@@ -67,6 +67,25 @@ TEST(FailedDevice, BackendReportsError) {
   EXPECT_THAT(vm.text(), HasSubstr("12 mapping shared-frames 8/9 port tx 4 (ENOMEM)"));
 }
 
+TEST(FailedDevice, FatalBackendErrorStandsUntilANewHandshake) {
+  Scenario vm;
+  vm.create().add_vif().ready_vif().after(1).frontend_state("4").by("dom0 kernel");
+  vm.write(kVifBackendError, "2 reading event-channel").backend_state("5").backend_state("4");
+  EXPECT_EQ(vm.after(300).result(), "failed vif0 backend_error");
+  vm.frontend_state("6").backend_state("5").backend_state("6").after(300);
+  EXPECT_THAT(vm.text(), AllOf(HasSubstr("failed to connect"), HasSubstr("event-channel")));
+  vm.frontend_state("1").backend_state("2").frontend_state("4").backend_state("4");
+  EXPECT_EQ(vm.result(), "healthy");
+  EXPECT_THAT(vm.diagnose().notes, Contains(HasSubstr("vif0 failed earlier")));
+}
+
+TEST(FailedDevice, BackendErrorOfUnknownAgeIsANote) {
+  Scenario vm;
+  vm.run().gap(60).write(kVifBackendError, "2 reading event-channel");
+  EXPECT_EQ(vm.result(), "healthy");
+  EXPECT_THAT(vm.diagnose().notes, Contains(HasSubstr("unknown age: 2 reading event-channel")));
+}
+
 TEST(FailedDevice, FrontendDriverNeverResponds) {
   Scenario vm;
   vm.create().add_vbd().add_vif().ready_vif().connect_vbd().after(30);

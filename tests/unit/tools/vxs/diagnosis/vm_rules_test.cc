@@ -183,6 +183,13 @@ TEST(Crash, OfStubDomainFailsItsGuest) {
   EXPECT_EQ(vm.after(600).event("shutdown crash", 6).result(), "failed device_model_failed");
 }
 
+TEST(Shutdown, DuringAHotPlugIsNotAFailedBoot) {
+  Scenario vm;
+  vm.run().add_vif(1).shut_down("poweroff").destroy();
+  EXPECT_EQ(vm.result(), "healthy");
+  EXPECT_THAT(vm.outcomes(), HasSubstr("vif1 not_reached"));
+}
+
 TEST(Shutdown, RequestIsIgnored) {
   Scenario vm;
   vm.run("hvm").by("xl[9]").write("control/shutdown", "poweroff");
