@@ -131,12 +131,12 @@ Result<void> InstanceLinker::excuse_if_stub_domain(Instance& instance) const {
   // This also adds the guest to a report.
   stub.vm.domain_labels[domid] =
       reader::vm_label(reader::vm_name_in({repository_, std::prev(end)->tree}, domid), domid);
-  stub.excuse_stub_domain(true);  // This usually saves the search for the guest.
+  stub.excuse_stub_domain(nullptr);  // This usually saves the search for the guest.
   if (stub.verdict() != diagnosis::Verdict::kFailed) return {};
   const auto guest =
       VXS_TRY(diagnose_alone(domid, instance.first_seq, head_, now_us_, stub.findings));
   if (guest && guest->diagnosis.vm.device_model.domid == stub.vm.domid)
-    stub.excuse_stub_domain(guest->diagnosis.verdict() >= diagnosis::Verdict::kUnknown);
+    stub.excuse_stub_domain(&guest->diagnosis);
   return {};
 }
 

@@ -39,11 +39,9 @@ void rank_findings(const Lifecycle& vm, std::vector<Finding>& findings) {
   };
   const auto explains_crash = [&](const Finding& finding) {
     const DeviceRecord* const device = device_of(finding);
-    const bool is_vital =
-        device == nullptr
-            ? finding.cause == Cause::kDeviceModelFailed ||
-                  (is_refusal(finding) && vm.device_model.domid != 0)
-            : device->device_class == "vbd" && (device->connected_at || !device->is_hotplugged);
+    const bool is_vital = device == nullptr ? finding.cause == Cause::kDeviceModelFailed
+                                            : device->device_class == "vbd" &&
+                                                  (device->connected_at || !device->is_hotplugged);
     return is_vital && vm.cutoff.at.time_us - finding.at.time_us < 2 * kBootTime;
   };
   // A device that was never in use cannot have caused a later failure.
@@ -139,6 +137,13 @@ bool is_closed_by_frontend(const Finding& finding) {
   return finding.cause == Cause::kDisconnected && finding.is_silence;
 }
 
+/// The advice for a guest's crash does not apply to a stub domain.
+void refer_to_stub_log(const Lifecycle& guest, Finding& finding) {
+  const std::string log = device_model_log(guest);
+  finding.hint =
+      is_crash(finding) ? "Read " + log : finding.hint + ". The stub domain's output is in " + log;
+}
+
 /// Adds a finding of the stub domain to those of its guest.
 void inherit(Diagnosis& diagnosis, Finding finding) {
   const Lifecycle& vm = diagnosis.vm;
@@ -149,6 +154,7 @@ void inherit(Diagnosis& diagnosis, Finding finding) {
     return;
   finding.headline = fmt::format("depends on stub domain {}, which {}",
                                  vm.label_of(vm.device_model.domid), finding.headline);
+  refer_to_stub_log(vm, finding);
   if (finding.cause != Cause::kHistoryIncomplete && !is_refusal(finding))
     finding.cause = Cause::kDeviceModelFailed;
   finding.device.clear();
@@ -248,6 +254,24 @@ void find_phase(Diagnosis& diagnosis) {
   } else if (is_own_wait || (slowest != nullptr && !slowest->record.is_hotplugged &&
                              slowest->wait->phase <= Phase::kFrontend)) {
     diagnosis.phase = diagnosis.wait->phase;
+  }
+}
+
+/// Notes the last refusal of each request type, so that those of every start hide no others.
+void note_stub_refusals(Diagnosis& diagnosis) {
+  const Lifecycle& vm = diagnosis.vm;
+  const DomId stub = vm.device_model.domid;
+  // Another domain may have the domid later.
+  const auto loss = vm.lost_domains.find(stub);
+  const Seq end = loss == vm.lost_domains.end() ? vm.cutoff.at.seq : loss->second.at.seq;
+  std::map<std::string, const RefusedRequest*> last;
+  for (const RefusedRequest& refusal : vm.refusals) {
+    if (refusal.stamp.actor.domid == stub && refusal.stamp.seq < end)
+      last[refusal.request] = &refusal;
+  }
+  for (const auto& [request, refusal] : last) {
+    diagnosis.notes.push_back(refusal_finding(vm, *refusal).message +
+                              (refusal->error == "EPERM" ? ", which is normal for QEMU" : ""));
   }
 }
 
@@ -390,7 +414,8 @@ void Diagnosis::restrict_to(const std::set<std::string>& device_names) {
   });
 }
 
-void Diagnosis::excuse_stub_domain(bool has_guest_failed) {
+void Diagnosis::excuse_stub_domain(const Diagnosis* guest) {
+  const bool has_guest_failed = guest == nullptr || guest->verdict() >= Verdict::kUnknown;
   for (Finding& finding : std::exchange(findings, {})) {
     const auto device = std::ranges::find(devices, finding.device,
                                           [](const Device& each) { return each.record.name(); });
@@ -399,6 +424,7 @@ void Diagnosis::excuse_stub_domain(bool has_guest_failed) {
                                  device->wait->component == Component::kFrontend;
     if (!has_just_closed && !is_closed_by_frontend(finding)) {
       if (has_guest_failed || finding.verdict != Verdict::kFailed) {
+        if (guest != nullptr) refer_to_stub_log(guest->vm, finding);
         findings.push_back(std::move(finding));
         continue;
       }
@@ -540,6 +566,7 @@ Diagnosis diagnose(const InstanceHistory& history, std::span<const Finding> stub
   add_earlier_failures(diagnosis, devices);
   note_undated_errors(diagnosis);
   note_previous_run(diagnosis);
+  note_stub_refusals(diagnosis);
   add_notes(diagnosis);
   return diagnosis;
 }

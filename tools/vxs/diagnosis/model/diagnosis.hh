@@ -59,9 +59,9 @@ struct Diagnosis {
 
   /// Drops the other devices, and the findings and operations that do not affect these.
   void restrict_to(const std::set<std::string>& device_names);
-  /// For a stub domain, drops the findings about devices that it closed cleanly. Unless its guest
-  /// has failed, its other failures become notes.
-  void excuse_stub_domain(bool has_guest_failed);
+  /// For a stub domain, drops the findings about devices that it closed cleanly. If `guest` is
+  /// given and has not failed, the other failures become notes.
+  void excuse_stub_domain(const Diagnosis* guest);
 
   [[nodiscard]] Verdict verdict() const;
   [[nodiscard]] VmState state() const;

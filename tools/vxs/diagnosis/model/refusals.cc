@@ -115,6 +115,7 @@ bool is_routine(const RefusedRequest& refusal) {
            (node != "state" && node != "backend" && node != "backend-id" && node != "frontend" &&
             node != "frontend-id");
   }
+  if (refusal.request == "SET_PERMS") return true;
   const DomId domid = refusal.stamp.actor.domid;
   // A driver writes below `error` only after it has failed.
   return refusal.request == "RM" || !protocol::is_within(refusal.path, xen::domain_path(domid)) ||
@@ -187,8 +188,8 @@ std::optional<Finding> with_refusal(const Lifecycle& vm, const Stall& stall,
   if (proof == nullptr) {
     // Another guest can make a driver domain exceed a quota, so this must not change the verdict.
     finding.verdict = symptom->verdict;
-    finding.hint += ". " + symptom->hint;
   }
+  finding.hint += ". " + symptom->hint;
   return finding;
 }
 

@@ -23,7 +23,7 @@ struct Stall {
 [[nodiscard]] Stamp shortly_before(const Stamp& at, const Stamp& start);
 
 /// Whether healthy domains cause this refusal too: they probe for nodes, remove nodes that are
-/// already gone, and try to write outside their own domain path.
+/// already gone, and try to set permissions or to write outside their own domain path.
 [[nodiscard]] bool is_routine(const RefusedRequest& refusal);
 
 /// Returns a finding for a request that exceeded a quota or was denied.

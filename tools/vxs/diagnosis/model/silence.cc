@@ -145,8 +145,7 @@ std::string toolstack_log(const Lifecycle& vm) {
 std::string device_model_log(const Lifecycle& vm) {
   if (vm.toolstack == Lifecycle::Toolstack::kXenopsd) return "/var/log/daemon.log";
   if (vm.domid == 0) return "the system log of xen-qemu-dom0-disk-backend.service";
-  if (vm.device_model.domid != 0)
-    return "the console log of stub domain " + vm.label_of(vm.device_model.domid);
+  // libxl also connects the console of a stub domain to this file.
   return fmt::format("/var/log/xen/qemu-dm-{}.log", name_in_logs(vm));
 }
 

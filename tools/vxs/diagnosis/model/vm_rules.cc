@@ -155,8 +155,7 @@ class VmRules {
       if (auto finding = abort_finding(wait)) return finding;
     }
     if (!wait) return std::nullopt;
-    if (wait->phase == Phase::kDeviceModel)
-      return with_refusal(vm_, stub_stall(wait->since, cutoff_.at), device_model_silence(*wait));
+    if (wait->phase == Phase::kDeviceModel) return device_model_silence(*wait);
     if (wait->phase == Phase::kGuestBoot) return guest_silence(*wait);
     if (vm_.start_marked_at && vm_.built_at) return xenopsd_silence(*wait);
     const std::string hint = "Destroy the paused domain, and read " + toolstack_log(vm_);
@@ -305,11 +304,6 @@ class VmRules {
                    toolstack_log(vm_));
   }
 
-  [[nodiscard]] Stall stub_stall(const Stamp& since, const Stamp& until) const {
-    const DomId stub = vm_.device_model.domid;
-    return {stub, since, until, {xen::device_model_path(stub, vm_.domid)}};
-  }
-
   [[nodiscard]] std::optional<Finding> device_model_silence(const Wait& wait) const {
     const DomId stub = vm_.device_model.domid;
     const std::string model = stub == 0 ? "the device model (QEMU)"
@@ -323,10 +317,15 @@ class VmRules {
           fmt::format("; {}{} gave up after {}", has_exited ? "it probably exited, because " : "",
                       toolstack_, format_elapsed(waited_us));
     }
-    return judge(wait, model,
-                 {Cause::kDeviceModelFailed, is_aborted() ? 0 : limit_us, message,
-                  "Read " + device_model_log(vm_),
-                  is_aborted() || stub != 0 ? Verdict::kFailed : Verdict::kUnknown});
+    auto finding = judge(wait, model,
+                         {Cause::kDeviceModelFailed, is_aborted() ? 0 : limit_us, message,
+                          "Read " + device_model_log(vm_),
+                          is_aborted() || stub != 0 ? Verdict::kFailed : Verdict::kUnknown});
+    // A refusal can explain the silence of a stub domain, but not its crash.
+    const auto loss = vm_.lost_domains.find(stub);
+    if (loss != vm_.lost_domains.end() && loss->second.reason) return finding;
+    const Stall stall{stub, wait.since, cutoff_.at, {xen::device_model_path(stub, vm_.domid)}};
+    return with_refusal(vm_, stall, std::move(finding));
   }
 
   [[nodiscard]] std::optional<Finding> guest_silence(const Wait& wait) const {
@@ -482,8 +481,6 @@ class VmRules {
         Cause::kDeviceModelFailed, loss->second.at,
         fmt::format("stub domain {} {}", vm_.label_of(stub), describe_loss(loss->second)),
         "Read " + device_model_log(vm_));
-    const Stall stall = stub_stall(shortly_before(finding.at, vm_.created_at), finding.at);
-    if (loss->second.reason) finding = with_refusal(vm_, stall, finding).value_or(finding);
     finding.headline = "lost its device model";
     return finding;
   }

@@ -105,6 +105,29 @@ TEST(FailedStart, StubDomainNeverReportsRunning) {
   EXPECT_THAT(vm.text(), AllOf(HasSubstr("stub domain web1-dm (dom6)"), Not(HasSubstr("exited"))));
 }
 
+TEST(FailedStart, RefusalsOfAStubDomainAreNotes) {
+  Scenario vm;
+  const std::string directory = "/local/domain/6/device-model/5";
+  const auto deny = [&](const char* request, const std::string& path, const char* error) {
+    store::Refusal refusal;
+    refusal.request = request;
+    refusal.path = path;
+    refusal.error = error;
+    vm.refuse(refusal, 6);
+  };
+  vm.create("hvm").write("image/device-model-domid", "6");
+  deny("WRITE", "/local/domain/5/console/vnc-port", "EACCES");
+  deny("SET_PERMS", directory + "/backends/console", "EPERM");
+  EXPECT_EQ(vm.after(60).result(), "failed device_model_failed");
+  EXPECT_THAT(vm.diagnose().notes, testing::Contains(HasSubstr("vnc-port (EACCES)")));
+  deny("WRITE", directory + "/state", "EACCES");
+  EXPECT_EQ(vm.result(), "failed permission_denied");
+  EXPECT_THAT(vm.text(), HasSubstr("qemu-dm-web1.log"));
+  EXPECT_EQ(vm.event("shutdown crash", 6).result(), "failed device_model_failed");
+  deny("READ", "/successor", "EACCES");
+  EXPECT_THAT(vm.diagnose().notes, Not(testing::Contains(HasSubstr("/successor"))));
+}
+
 TEST(FailedStart, ConsoleDaemonIsNotRunning) {
   Scenario vm;
   vm.create().write("console/tty", "").add_vif().ready_vif().after(10).destroy();
