@@ -8,7 +8,7 @@ import re
 import tempfile
 import unittest
 
-from programs import RECORDINGS, SOURCE, import_recording, run_vxs
+from programs import RECORDINGS, SOURCE, import_recording, json_lines, run_vxs
 
 try:
     import jsonschema
@@ -100,6 +100,12 @@ class RecordingsTest(unittest.TestCase):
             self.assertIn("\nNext: ", text.stdout)
         return diagnosis | {"text": text.stdout}
 
+    def check_listing(self, diagnosis, *options):
+        """`vxs vms`, from which the web UI takes its lists, must agree with `vxs why`."""
+        listed = json_lines(self.vxs("--json", "vms", f"dom{diagnosis['domid']}", *options))[0]
+        self.assertEqual(listed["verdict"], diagnosis["verdict"])
+        self.assertEqual((listed["cause"] or {}).get("kind"), (diagnosis["cause"] or {}).get("kind"))
+
     def marks_of(self, pattern):
         """Loads each matching recording, and yields the name, label, VM and time of its marks."""
         paths = sorted(RECORDINGS.glob(pattern))
@@ -124,6 +130,20 @@ class RecordingsTest(unittest.TestCase):
                 overview = self.vxs("--json", "why", "--at", revision(time)).stdout.splitlines()
                 listed = [json.loads(line)["domid"] for line in overview]
                 self.assertEqual(diagnosis["domid"] in listed, diagnosis["verdict"] != "healthy")
+                self.check_listing(diagnosis, "--at", revision(time))
+
+    def test_foreign_guests(self):
+        self.load(RECORDINGS / "foreign-guests.fast-export.xz")
+        for label, row in read_table(RECORDINGS / "foreign-guests.tsv").items():
+            with self.subTest(label):
+                diagnosis = self.why(row["vm"], "--at", row["at"])
+                text = " ".join(diagnosis["text"].split())
+                self.assertIn(diagnosis["verdict"], row["verdict"].split("|"), text)
+                if row["required"] != "-":
+                    self.assertRegex(text, row["required"])
+                if row["forbidden"] != "-":
+                    self.assertNotRegex(text, row["forbidden"])
+                self.check_listing(diagnosis, "--at", row["at"])
 
     def test_detach_by_a_daemon_is_not_part_of_a_later_shutdown(self):
         self.load(RECORDINGS / "vxenstored/libvirt.fast-export.xz")

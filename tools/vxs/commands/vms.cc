@@ -106,7 +106,7 @@ class VmLister {
       query.name = options_.vm;
     }
     if (!options_.orphans || !query.domids.empty()) {
-      VXS_TRY(investigator_.for_each(query, false, [&](const Instance& instance) -> Result<bool> {
+      VXS_TRY(investigator_.for_each(query, [&](const Instance& instance) -> Result<bool> {
         if (matches(instance)) VXS_TRY(print(instance));
         return context_.out.is_open() && !is_full();
       }));
@@ -257,7 +257,9 @@ class VmLister {
     if (elapsed_us < 0) duration = "-";  // The clock was set back.
     std::string state = escape_line_breaks(diagnosis.describe_state());
     const diagnosis::Finding* const cause = diagnosis.cause();
-    if (cause != nullptr && cause->device.empty() && !vm.has_crashed() && !vm.awaits_migration)
+    const bool is_loop = cause != nullptr && cause->cause == diagnosis::Cause::kCrashLoop;
+    if (is_loop ||
+        (cause != nullptr && cause->device.empty() && !vm.has_crashed() && !vm.awaits_migration))
       state += ", " + cause->headline;
     if (orphan_count != 0) state += ", " + plural(orphan_count, "orphaned node");
     std::string label = instance_label(vm);

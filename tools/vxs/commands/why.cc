@@ -208,7 +208,7 @@ class HostOverview {
       query.max_recent = kDefaultRecentVms;
     }
     std::optional<std::int64_t> since_us = query.since_us;
-    VXS_TRY(investigator_.for_each(query, true, [&](const Instance& instance) -> Result<bool> {
+    VXS_TRY(investigator_.for_each(query, [&](const Instance& instance) -> Result<bool> {
       add(instance);
       if (vm_count_ == query.max_recent)
         since_us = std::max(*since_us, instance.diagnosis.vm.created_at.time_us);

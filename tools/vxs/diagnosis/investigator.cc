@@ -120,11 +120,10 @@ Result<Instance> Investigator::find(const std::string& vm) const {
                    fmt::format("for a VM named {0}, write {0}/DOMID", found.domid));
 }
 
-Result<void> Investigator::for_each(
-    const InstanceQuery& query, bool detects_loops,
-    const std::function<Result<bool>(const Instance&)>& visit) const {
-  using enum InstanceLinker::Depth;
-  InstanceLinker linker(*repository_, head_.id, now_us_, detects_loops ? kLoop : kStubDomain);
+Result<void> Investigator::for_each(const InstanceQuery& query,
+                                    const std::function<Result<bool>(const Instance&)>& visit,
+                                    InstanceLinker::Depth depth) const {
+  InstanceLinker linker(*repository_, head_.id, now_us_, depth);
   return find_instances(
       *repository_, head_, query, [&](const InstanceLocation& location) -> Result<bool> {
         auto instance = VXS_TRY(linker.diagnose(location));
@@ -138,7 +137,7 @@ Result<std::optional<Instance>> Investigator::find_dom0_with_devices() const {
   const auto devices =
       VXS_TRY(reader::TreeView(*repository_, head_.tree).find(xen::domain_path(0, "device")));
   if (!devices) return dom0;
-  VXS_TRY(for_each({.domids = {0}}, false, [&](const Instance& instance) -> Result<bool> {
+  VXS_TRY(for_each({.domids = {0}}, [&](const Instance& instance) -> Result<bool> {
     dom0 = instance;
     return false;
   }));
@@ -148,15 +147,15 @@ Result<std::optional<Instance>> Investigator::find_dom0_with_devices() const {
 Result<SpanMedians> Investigator::span_medians(const Instance* excluded) const {
   SpanMedians medians;
   int sampled = 0, examined = 0;
-  const InstanceQuery query{.max_commits = kMaxMedianCommits};
-  VXS_TRY(for_each(query, false, [&](const Instance& instance) -> Result<bool> {
+  const auto sample = [&](const Instance& instance) -> Result<bool> {
     const bool is_excluded = excluded != nullptr && excluded->first_seq == instance.first_seq &&
                              excluded->diagnosis.vm.domid == instance.diagnosis.vm.domid;
     if (is_excluded) return true;
     medians.add(instance.diagnosis);
     if (instance.diagnosis.verdict() == diagnosis::Verdict::kHealthy) ++sampled;
     return sampled < kMedianVms && ++examined < kMaxMedianCandidates;
-  }));
+  };
+  VXS_TRY(for_each({.max_commits = kMaxMedianCommits}, sample, InstanceLinker::Depth::kStubDomain));
   return medians;
 }
 

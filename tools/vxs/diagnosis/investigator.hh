@@ -60,10 +60,10 @@ class Investigator {
   /// Diagnoses the instance that a VM argument names. Also returns the errors of find_vm().
   [[nodiscard]] Result<Instance> find(const std::string& vm) const;
   /// Calls `visit` for each VM, most recently created first, until it returns false or an error.
-  /// Detecting loops takes another search for each VM that may be in one.
+  /// The verdicts are those of find(), unless `depth` is lower than the default.
   [[nodiscard]] Result<void> for_each(
-      const InstanceQuery& query, bool detects_loops,
-      const std::function<Result<bool>(const Instance&)>& visit) const;
+      const InstanceQuery& query, const std::function<Result<bool>(const Instance&)>& visit,
+      InstanceLinker::Depth depth = InstanceLinker::Depth::kLoop) const;
   /// Diagnoses dom0 if it has frontends. Finding its start takes a scan of the whole boot.
   [[nodiscard]] Result<std::optional<Instance>> find_dom0_with_devices() const;
 

@@ -345,7 +345,7 @@ class PoolSearcher {
           }
           return count <= kMaxInstancesPerHost;
         };
-        VXS_TRY(investigator.for_each({.name = text}, false, visit));
+        VXS_TRY(investigator.for_each({.name = text}, visit));
       }
     }
     return {};

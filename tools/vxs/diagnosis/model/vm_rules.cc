@@ -434,7 +434,7 @@ class VmRules {
     std::string_view prefix = vm_.ended_at && !vm_.shut_down_at ? "was" : "is";
     if (is_open() && has_device(Outcome::kConnected)) {
       finding.verdict = Verdict::kUnknown;
-      prefix = "is running, but may still be";
+      prefix = "may still be";
     }
     finding.headline = fmt::format("{} in a {} loop", prefix, is_crash ? "crash" : "restart");
     return finding;
