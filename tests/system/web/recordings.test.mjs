@@ -96,6 +96,15 @@ testRecording(
 );
 
 testRecording(
+  'a guest that never started has a neutral mark',
+  'vxenstored/sample.fast-export',
+  async ({ see, show }) => {
+    await show('timeline?vm=db1');
+    await see('.finding.neutral h3', /^–db1 .*the guest had not started/);
+  },
+);
+
+testRecording(
   'the bars of a start and a stop are to scale',
   basic,
   async ({ page, see, show, query }) => {

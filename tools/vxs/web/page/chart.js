@@ -7,7 +7,15 @@ import { html, useEffect, useMemo, useRef, useState } from './preact.js';
 import { rangeFields, rangeOf } from './range.js';
 import { navigate, routeUrl, urlWith, useDraftFields } from './route.js';
 import { formatDate, formatTime, parseTime, ticks, zoneName } from './time.js';
-import { instanceKey, isNoisyGuest, VerdictIcon, vmLabel, VmName, vmUrl } from './vms.js';
+import {
+  displayedVerdict,
+  instanceKey,
+  isNoisyGuest,
+  VerdictIcon,
+  vmLabel,
+  VmName,
+  vmUrl,
+} from './vms.js';
 import { classes, formatCount } from './widgets.js';
 
 const vmHeight = 24;
@@ -83,7 +91,7 @@ function InstanceLanes({ instance, isVisible, top, range, show, writer }) {
     <section class="instance" style=${{ top: `${top}px` }}>
       <a data-row class="lane vm" href=${vmUrl(instance, { show })}>
         <span class="label" title=${vmLabel(instance)}>
-          <${VerdictIcon} verdict=${instance.verdict} />${' '}
+          <${VerdictIcon} verdict=${displayedVerdict(instance)} />${' '}
           <${VmName} instance=${instance} />
         </span>
         <span class="track">

@@ -6,7 +6,7 @@ import { html, useState } from './preact.js';
 import { rangeFields } from './range.js';
 import { routeUrl, urlWith } from './route.js';
 import { formatDateTime, formatDuration, formatTime, parseTime, zoneName } from './time.js';
-import { instanceKey, VerdictIcon, vmLabel } from './vms.js';
+import { displayedVerdict, instanceKey, VerdictIcon, vmLabel } from './vms.js';
 import { Waterfall } from './waterfall.js';
 import { Command, Panel, Placeholder } from './widgets.js';
 import { domainPath } from './xen.js';
@@ -207,7 +207,7 @@ function Diagnosis({ instance, listed, vm, instances, route }) {
         </p>
       `
     }
-    <${Finding} verdict=${instance.verdict}
+    <${Finding} verdict=${displayedVerdict(instance)}
       title=${`${instance.vm || vmLabel(instance)} ${instance.summary}`} finding=${findings[0]} />
     ${
       findings.length > 1 &&

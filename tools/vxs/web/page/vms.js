@@ -33,7 +33,14 @@ const verdicts = {
   failed: ['✕', 'Failed'],
   in_progress: ['…', 'In progress'],
   unknown: ['?', 'Unknown'],
+  neutral: ['–', 'No failure'],
 };
+
+/// Returns the verdict to display. A VM that stopped before its devices connected gets no tick.
+export function displayedVerdict({ verdict, devices }) {
+  const isInterrupted = devices.some((device) => device.outcome === 'not_reached');
+  return verdict === 'healthy' && isInterrupted ? 'neutral' : verdict;
+}
 
 /// A symbol for a verdict, so that the verdict does not depend on colour alone.
 export function VerdictIcon({ verdict }) {
@@ -53,9 +60,9 @@ export function VmCard({ instance, isOpen, fields }) {
   const start = parseTime(instance.start_time);
   const orphans = instance.orphaned_paths?.length;
   return html`
-    <a data-row class=${classes('card', instance.verdict, isOpen && 'open')}
+    <a data-row class=${classes('card', displayedVerdict(instance), isOpen && 'open')}
       href=${vmUrl(instance, fields)}>
-      <${VerdictIcon} verdict=${instance.verdict} />
+      <${VerdictIcon} verdict=${displayedVerdict(instance)} />
       <span class="name"><${VmName} instance=${instance} /></span>
       ${
         start > 0 &&
