@@ -61,7 +61,7 @@ tl::unexpected<Error> vm_not_found(const Repository& repository, const ObjectId&
       fmt::format("cannot find VM '{}' in the history{}{}", text,
                   last && as_of != head ? fmt::format(" up to #{}", last->seq) : "",
                   missing && !missing->empty() ? "; " + missing->front().describe() : ""),
-      "run 'vxs vms' to list VMs (names come from /local/domain/N/name)");
+      "run 'vxs vms' to list the VMs");
 }
 
 /// A parsed VM argument. Unset fields match any VM.

@@ -13,7 +13,7 @@ from why_test import read_marks, revision
 STRIDE = quick_or_full(8, 1)
 COMMAND = re.compile(r"(?<!\w)'(vxs (?:\\.|\$'[^']*'|[^'\\])*)'"
                      r"(\s+on\s+the\s+history's\s+host| for the status of this host)?")
-OPERAND = re.compile(r"(?<= )dom\d+(?:@\d+)?")
+OPERAND = re.compile(r"(?<= )(?:[^\s@]+@\d+|dom\d+)")
 # A domid in a command for the host, or in the name of a file.
 HOST_DOMID = re.compile(r"'(?:xl [a-z-]+ |xenstore-\w+ /local/domain/)(\d+)|\.(\d+)\.log(?!\s+\(a\s+later)")
 

@@ -121,6 +121,8 @@ class Migrations(PoolTest):
         for host in (a, c):
             self.expect(host, "why web1", 1, story)
             self.expect(host, f"why {idle.uuid}", 5, r"^idle \(dom1\) on b was last seen running(?!.*destroyed)")
+            for name in ("web1", "idle"):
+                self.assertEqual(vxs(host, "why", name).text.count("b has been silent"), 1)
         self.expect(a, re.search(r"(--host b log \S+)'", vxs(a, "why", "web1").text)[1], 0, "mapping shared")
         self.expect(c, "why", 0, "No problems.*only this host")
         self.expect(a, "why idle --at 1s", 5, "was last seen running")

@@ -84,11 +84,8 @@ Result<Instance> find_instance(const Investigator& investigator, const std::stri
   auto instance = investigator.find(vm);
   if (instance || instance.error().kind != Error::Kind::kNotFound) return instance;
   const std::string& hint = instance.error().hint;
-  return with_hint(instance.error(),
-                   (hint.empty() ? "a" : hint + ". A") +
-                       " start that fails before the domain is named leaves little or no trace in "
-                       "Xenstore, for example if the name is in use or the configuration is "
-                       "invalid; run 'vxs why' and read the toolstack's output");
+  return with_hint(instance.error(), (hint.empty() ? "a" : hint + ". A") +
+                                         " start that fails early may leave no name in Xenstore");
 }
 
 /// Returns the released domains that Xen still lists. Only the running daemon knows them, so they
@@ -114,7 +111,7 @@ void account_for_silence(const Context& context, diagnosis::Diagnosis& diagnosis
   const auto& copy = context.source.copy();
   if (!copy || !copy->is_stale() || diagnosis.vm.ended_at) return;
   if (!is_pool_wide || diagnosis.verdict() == Verdict::kFailed) {
-    diagnosis.notes.push_back("this is the last known state: " + copy->describe_silence());
+    diagnosis.notes.push_back("this is the last known state");
     return;
   }
   diagnosis.findings.insert(
@@ -122,7 +119,7 @@ void account_for_silence(const Context& context, diagnosis::Diagnosis& diagnosis
       {.cause = diagnosis::Cause::kHistoryIncomplete,
        .verdict = Verdict::kUnknown,
        .headline = "was last seen " + diagnosis.describe_state(),
-       .message = copy->describe_silence(),
+       .message = fmt::format("the copy of {} is out of date", copy->host),
        .hint = "Check whether the VM is still running before you start it elsewhere",
        .at = {.time_us = diagnosis.vm.until_us, .actor = {}}});
 }
@@ -308,23 +305,36 @@ class HostOverview {
     const auto orphans = VXS_TRY(find_orphans({repository_, investigator_.head().tree}));
     if (!problems_.empty() || !orphans.empty()) out.write("\n");
     if (!problems_.empty()) {
-      const diagnosis::Lifecycle& first = problems_.front().diagnosis.vm;
       write_wrapped(out, Colour::kBold,
-                    fmt::format("Next: Run '{}' to see the evidence for the first of these.",
-                                suggest("why " + first.operand_of(first.domid))));
+                    fmt::format("Next: Run {} to see the evidence for the first of these.",
+                                suggest("why " + operand_of(problems_.front()))));
     }
     if (!orphans.empty()) {
       write_wrapped(out, Colour::kYellow,
-                    fmt::format("Note: destroyed VMs left {} behind; '{}' lists them.",
+                    fmt::format("Note: destroyed VMs left {} behind; {} lists them.",
                                 plural(orphans.size(), "subtree"), suggest("vms --orphans")));
     }
     return {};
   }
 
-  /// Returns a command line that examines the same history at the same revision.
+  /// Returns "web1@161" if that selects the instance and needs no quotes, and otherwise "dom7@161".
+  [[nodiscard]] std::string operand_of(const Instance& instance) const {
+    const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
+    std::string by_domid = vm.operand_of(vm.domid);
+    const std::size_t at = by_domid.find('@');
+    if (at == std::string::npos || shell_word(vm.name) != vm.name || vm.name.starts_with('-'))
+      return by_domid;
+    const std::string by_name = vm.name + by_domid.substr(at);
+    const auto found = investigator_.find(by_name);
+    const bool is_same =
+        found && found->diagnosis.vm.domid == vm.domid && found->first_seq == instance.first_seq;
+    return is_same ? by_name : by_domid;
+  }
+
+  /// Returns a quoted command line that examines the same history at the same revision.
   [[nodiscard]] std::string suggest(const std::string& command) const {
-    return fmt::format("{} {}{}", command_prefix(context_.common, Subject::kHistory), command,
-                       at_.empty() ? "" : " --at " + shell_word(at_));
+    const std::string at = at_.empty() ? "" : " --at " + shell_word(at_);
+    return with_source(context_.common, fmt::format("'vxs {}{}'", command, at));
   }
 
   Context& context_;

@@ -54,6 +54,7 @@ Result<void> accept_source_options(CommonOptions& common, const Needs& needs) {
                    "name the history with -R; " + unset);
   }
   common.repository = variable;
+  common.uses_variable = true;
   return {};
 }
 

@@ -51,6 +51,7 @@ struct CommonOptions {
   bool trust_index = false;  ///< --trust-index
   bool json = false;
   bool no_pager = false;
+  bool uses_variable = false;  ///< `repository` comes from VXS_REPOSITORY.
   /// The subject of each top-level command, which determines the options that it accepts.
   std::map<std::string, Subject, std::less<>> subjects;
 

@@ -27,6 +27,18 @@ std::size_t quoted_command_end(std::string_view text, std::size_t open) {
   return text.size();
 }
 
+/// These commands can make changes, in which case they refuse VXS_REPOSITORY.
+bool may_refuse_variable(std::string_view command) {
+  return command == "fsck" || command == "git" || command == "pin" || command == "redact" ||
+         command == "restore";
+}
+
+CommonOptions without_variable(CommonOptions common) {
+  common.repository.clear();
+  common.is_variable_set = false;
+  return common;
+}
+
 }  // namespace
 
 std::string instance_operand(DomId domid, Seq seq) { return fmt::format("dom{}@{}", domid, seq); }
@@ -52,7 +64,10 @@ std::string with_source(const CommonOptions& common, std::string_view advice,
     const auto command = common.subjects.find(words.substr(0, words.find_first_of(" '")));
     const Subject used =
         command == common.subjects.end() ? Subject::kOperands : subject.value_or(command->second);
-    text += fmt::format("{}'{} {}", advice.substr(0, open), command_prefix(common, used), words);
+    const bool is_implied =
+        common.uses_variable && used == Subject::kHistory && !may_refuse_variable(command->first);
+    const std::string prefix = command_prefix(is_implied ? without_variable(common) : common, used);
+    text += fmt::format("{}'{} {}", advice.substr(0, open), prefix, words);
     if (!common.repository.empty() && (used == Subject::kHost || used == Subject::kPool))
       text += " on the history's host";
     if (!common.host.empty() && used == Subject::kHost) text += " on " + common.host;

@@ -24,6 +24,7 @@ namespace vxs::tools {
 
 /// Gives each command in `advice` its command_prefix(). If a command cannot use the selected
 /// repository, adds where to run it. `subject` overrides the commands' own subjects.
+/// A query needs no -R if VXS_REPOSITORY selected the history.
 [[nodiscard]] std::string with_source(const CommonOptions& common, std::string_view advice,
                                       std::optional<Subject> subject = std::nullopt);
 

@@ -139,7 +139,7 @@ std::vector<ItineraryEvent> events_during(const HostedInstance* hosted) {
     const HistoryCopy& copy = *hosted->copy;
     events.push_back({hosted, "silence",
                       copy.age_us ? std::optional(copy.record.current_us) : std::nullopt,
-                      copy.describe_silence() + "; the VM may still be running there"});
+                      "the copy of " + copy.host + " ends; the VM may still be running there"});
   }
   return events;
 }

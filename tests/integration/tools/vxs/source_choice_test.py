@@ -176,10 +176,14 @@ class SourceChoiceTest(unittest.TestCase):
             (self.directory / name).symlink_to("copy")
             for command, expected in (("why", "failed to start"), ("why --at 110", "vm02"), ("why absent", "vm01"),
                                       ("read 'vm02 (dom2):name'", "vm02"), ("top path", "PATH")):
-                with self.subTest(name=name, command=command):
-                    output = self.shell(f"vxs {command}", VXS_REPOSITORY=name)[1]
-                    found = re.findall(r"'(vxs (?:\\.|\$'[^']*'|[^'\n])*)'", output)
-                    self.assertIn(expected, "".join(self.expect(line, (0, 1)) for line in found), output)
+                for option, variable in (('--repository="$NAME"', ""), ("", name)):
+                    with self.subTest(name=name, command=command, option=option):
+                        output = self.shell(f"vxs {option} {command}", NAME=name, VXS_REPOSITORY=variable)[1]
+                        self.assertEqual("'vxs -R" in output, not variable, output)
+                        found = re.findall(r"'(vxs (?:\\.|\$'[^']*'|[^'\n])*)'", output)
+                        results = (self.expect(line, (0, 1), VXS_REPOSITORY=variable) for line in found)
+                        self.assertIn(expected, "".join(results), output)
+            self.expect("vxs why", (1,), "'vxs why vm02@", VXS_REPOSITORY=name)
             self.environment["NAME"] = name
             prefix = json.loads(self.start_web('env VXS_REPOSITORY="$NAME" vxs')("status"))["command_prefix"]
             self.expect(f"cd / && {prefix} vms", text="vm01")
