@@ -164,6 +164,15 @@ class SimulatedHost(contextlib.AbstractContextManager):
         self.wait_for(lambda status: status["history_state"] == "ok" and status.get("history_pid")
                       and status["history_seq"] >= status["seq"], "the history has caught up")
 
+    def discard_journal(self):
+        """Writes until the journal has dropped the records that the history does not retain."""
+        journal = self.run_dir / ".vxenstored/journal"
+        segments = list(journal.glob("segment-*"))
+        assert segments, list(journal.iterdir())
+        while any(segment.exists() for segment in segments):
+            for number in range(100):
+                self.write("/filler", f"{number:4000}")
+
     def config_text(self):
         lines = (f"{key.replace('_', '-')} = {json.dumps(value)}\n" for key, value in self.settings.items())
         return "[history]\n" + "".join(lines)

@@ -91,6 +91,10 @@ vxs_add_test(saved_history
   PYTHON saved_history_test.py
   RUNS vxenstored vxs)
 
+vxs_add_test(unrecorded_start
+  PYTHON unrecorded_start_test.py
+  RUNS vxenstored vxs simulated_host)
+
 vxs_add_test(clock_error
   PYTHON clock_error_test.py
   RUNS other_boot vxenstored vxs)

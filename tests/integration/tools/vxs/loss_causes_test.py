@@ -38,15 +38,6 @@ class HostTest(unittest.TestCase):
         self.host.set_free_space(DISK_SIZE)
         self.host.sync()
 
-    def discard_journal(self):
-        """Writes until the journal has dropped the records that the history does not retain."""
-        journal = self.host.run_dir / ".vxenstored/journal"
-        segments = list(journal.glob("segment-*"))
-        self.assertTrue(segments, list(journal.iterdir()))
-        while any(segment.exists() for segment in segments):
-            for number in range(100):
-                self.host.write("/filler", f"{number:4000}")
-
     def text(self, *arguments):
         result = self.host.vxs(*arguments, check=False)
         return " ".join((result.stdout + result.stderr).split())
@@ -130,7 +121,7 @@ class Restore(Reset):
 class Causes(HostTest):
     def disable_for_a_while(self):
         self.host.configure(enabled=False)
-        self.discard_journal()
+        self.host.discard_journal()
         self.host.configure(enabled=True)
 
     def test_deliberate_gap_neither_raises_nor_masks_the_alert(self):
