@@ -115,7 +115,7 @@ class MessageFilter {
             .transaction = old_.transaction,
             .base_seq = old_.base_seq,
             .base_used = old_.base_used,
-            .details = details(old_.details, old_.requests),
+            .details = details(old_.domain, old_.details, old_.requests),
             .range = old_.range,
             .domain_event = keep(domain_event()),
             .split = path(old_.split),
@@ -273,19 +273,28 @@ class MessageFilter {
       new_.requests.push_back(store::RequestTrailer::parse(keep(store::format_unlisted(unlisted))));
   }
 
-  store::DetailTrailers details(const store::DetailTrailers& old,
+  store::DetailTrailers details(std::optional<store::DomainTrailer> author,
+                                const store::DetailTrailers& old,
                                 std::span<const store::RequestTrailer> requests) {
     store::DetailTrailers kept{.started_us = old.started_us,
                                .rebased_to = old.rebased_to,
                                .retry = old.retry,
                                .overwrites_incomplete = old.overwrites_incomplete};
-    for (const store::OverwriteTrailer& overwrite : old.overwrites)
-      kept.overwrites.push_back({overwrite.seq, overwrite.domid, path(overwrite.path)});
+    for (const store::OverwriteTrailer& overwrite : old.overwrites) {
+      if (scope_.has_node(overwrite.path))
+        kept.overwrites.push_back({overwrite.seq, overwrite.domid, path(overwrite.path)});
+    }
     const store::CommitMessage record{.details = old,
                                       .requests = {requests.begin(), requests.end()}};
-    const store::StepList steps = store::expand_steps(record);
+    const bool has_author = !author || scope_.has_domain(author->domid);
+    store::StepList steps = store::expand_steps(record);
     for (const store::StepTrailer& step : steps.steps) {
       if (step.op() == store::Op::kUnknown) continue;
+      // Any guest can put a path of its choice into a step that fails.
+      if (!scope_.has_node(step.path) || (!has_author && !step.error.empty())) {
+        ++steps.unlisted_count;
+        continue;
+      }
       std::string line = fmt::format("{} {}", store::kOps.name(step.op()), path(step.path));
       if (!step.error.empty()) line.append(" ").append(public_error(step.error));
       if (!step.value.empty())
@@ -310,7 +319,7 @@ class MessageFilter {
                             .connection = {record.connection.id, process(record.connection.peer)},
                             .started_by = process(record.started_by),
                             .first_request = new_.requests.size(),
-                            .details = details(record.details, requests)});
+                            .details = details(record.domain, record.details, requests)});
     add_requests(requests);
   }
 

@@ -15,12 +15,17 @@
 namespace vxs::tools {
 namespace {
 
-/// Returns the nodes that a record changed, failed to access, or collided on.
-std::vector<std::string> contested_paths(const store::CommitMessage& message) {
+std::vector<std::string> changed_paths(const store::CommitMessage& message) {
   std::vector<std::string> paths;
   for (const store::RequestTrailer& request : message.requests) {
     if (request.is_listed()) paths.emplace_back(request.path);
   }
+  return paths;
+}
+
+/// Returns the nodes that a record changed, failed to access, or collided on.
+std::vector<std::string> contested_paths(const store::CommitMessage& message) {
+  std::vector<std::string> paths = changed_paths(message);
   for (const auto& overwrite : message.details.overwrites) paths.emplace_back(overwrite.path);
   if (message.conflict) paths.emplace_back(message.conflict->path);
   if (const auto refusal = store::parse_refusal(message.domain_event);
@@ -36,6 +41,20 @@ bool is_above_vms(const xen::Place& place) {
   };
   return place.uuid.empty() && place.domid.value_or(0) == 0 && place.host_domid == 0 &&
          (place.lists_vms() || std::ranges::any_of(xen::kVmDirectories, leads_to_vms));
+}
+
+/// Returns true if `other` has a backend for `domid`, or has `domid` as its stub domain. A guest
+/// can forge its frontends' links, but not these nodes.
+bool confirms_link(const reader::TreeView& tree, DomId other, DomId domid) {
+  const auto find = [&](const std::string& path) { return tree.find(path).value_or(std::nullopt); };
+  const auto stub = find(xen::domain_path(other, "image/device-model-domid"));
+  if (stub && tree.value(*stub).value_or("") == std::to_string(domid)) return true;
+  const auto backends = find(xen::backends_path(other));
+  if (!backends) return false;
+  const auto classes = tree.children(*backends);
+  return classes && std::ranges::any_of(*classes, [&](const reader::HistoryChild& child) {
+           return find(xen::backend_path(other, child.name, domid)).has_value();
+         });
 }
 
 class ScopeSelector {
@@ -89,7 +108,10 @@ class ScopeSelector {
     reader::LogFilter filter = range_;
     filter.source = reader::LogSource::kAll;
     return reader::walk_log(repository_, investigator_.head().id, filter, [&](const auto& record) {
-      add_related(vm, record.message);
+      const store::CommitMessage& message = record.message;
+      if (message.domid() == 0) add_toolstack_nodes(vm, message);
+      // A guest can attempt to access any node, so only its permitted changes count.
+      if (message.domid() == vm.domid) add_shared_nodes(changed_paths(message));
       return true;
     });
   }
@@ -99,8 +121,14 @@ class ScopeSelector {
     const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
     scope_.domains.insert(vm.domid);
     scope_.uuids.insert(vm.uuid);
-    for (const auto& [domid, label] : vm.domain_labels) {
-      if (!scope_.has_domain(domid)) add_domain(domid, instance.commits.back().seq);
+    for (const auto& label : vm.domain_labels) {
+      const DomId other = label.first;
+      if (scope_.has_domain(other)) continue;
+      const auto has_link = [&](const InstanceCommit& commit) {
+        return confirms_link({repository_, commit.tree}, other, vm.domid);
+      };
+      if (other == vm.device_model.domid || std::ranges::any_of(instance.commits, has_link))
+        add_domain(other, instance.commits.back().seq);
     }
   }
 
@@ -115,29 +143,24 @@ class ScopeSelector {
     return instance->first_seq;
   }
 
-  void add_related(const diagnosis::Lifecycle& vm, const store::CommitMessage& message) {
+  /// Adds the UUIDs that dom0 gives the selected domains, and the shared nodes that it uses for
+  /// `vm`.
+  void add_toolstack_nodes(const diagnosis::Lifecycle& vm, const store::CommitMessage& message) {
+    bool changes_vm = false;
     for (const store::RequestTrailer& request : message.requests) {
       const xen::Place place = xen::parse(request.path);
-      if (place.domid && scope_.has_domain(*place.domid) && place.subpath == "/vm")
+      changes_vm |= place.domid == vm.domid || (!place.uuid.empty() && place.uuid == vm.uuid);
+      if (!place.domid || !scope_.has_domain(*place.domid)) continue;
+      if (place.area == xen::Area::kDomain && place.subpath == "/vm")
         scope_.uuids.emplace(xen::linked_uuid(request.new_value()));
+      if (place.domid == vm.domid && !place.uuid.empty()) scope_.uuids.emplace(place.uuid);
     }
-    const std::vector<std::string> paths = contested_paths(message);
-    const auto is_own = [&](const std::string& path) {
-      const xen::Place place = xen::parse(path);
-      return place.domid == vm.domid || (!place.uuid.empty() && place.uuid == vm.uuid);
-    };
-    const bool is_related = message.domid() == vm.domid || std::ranges::any_of(paths, is_own);
-    // The daemon's clean-up after another domain touches unrelated nodes.
-    if (!message.domid() || !is_related) return;
-    const auto relate = [&](DomId domid) {
-      if (!scope_.has_domain(domid)) add_domain(domid, message.newest_seq());
-    };
-    relate(*message.domid());
+    if (changes_vm) add_shared_nodes(contested_paths(message));
+  }
+
+  /// Has no effect on the nodes of other VMs.
+  void add_shared_nodes(const std::vector<std::string>& paths) {
     for (std::string_view path : paths) {
-      const xen::Place place = xen::parse(path);
-      relate(place.domid.value_or(0));
-      relate(place.host_domid);
-      if (!place.uuid.empty()) scope_.uuids.emplace(place.uuid);
       for (; !scope_.has_node(path); path = path.substr(0, path.rfind('/')))
         scope_.shared_nodes.emplace(path);
     }
@@ -215,6 +238,9 @@ class ScopeSelector {
         (message.details.retry && attempts_.contains(message.details.retry->first)) ||
         (collision != collisions_.end() && *collision <= commit.seq()))
       return true;
+    // The path of another guest's refused request is text that this guest chose.
+    if (!message.domain_event.empty() && !scope_.has_domain(message.domid().value_or(0)))
+      return false;
     if (!VXS_TRY(involves(commit, Nodes::kAll))) return false;
     // Other VMs' transactions also collide with each other in the directories that all VMs share.
     if (!message.conflict || !message.conflict->seq || VXS_TRY(involves(commit, Nodes::kOfVms)))

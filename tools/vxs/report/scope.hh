@@ -1,4 +1,5 @@
-// Selects the nodes and commits of a report.
+// Selects the nodes and commits of a report. Equal placeholders let a guest's owner confirm guesses
+// about the rest of a report, so only the toolstack's configuration may add a domain.
 #pragma once
 
 #include <cstddef>

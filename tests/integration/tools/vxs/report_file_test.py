@@ -230,6 +230,37 @@ PLANTED: PLANTED
             self.report(vm)
             self.assertEqual(self.vxs("--json", "log", "--failed", status=(0, 1)).count('"conflict"'), conflicts, vm)
 
+    def test_guest_cannot_join_the_report_of_another_vm_or_add_one_to_its_own(self):
+        host, vm_uuid = self.host, str(uuid.uuid4())
+        host.boot()
+        victim, guest = host.start_vm("VICTIM", vm_uuid=vm_uuid), host.start_vm("INTRUDER")
+        for path in (f"{victim.home}/name", f"/vm/{vm_uuid}/name", "/tool/inventory"):
+            host.write(path, "VICTIM")
+            guest.call(Type.READ, path, check=False)
+        guest.call(Type.READ, f"{victim.home}/data/INTRUDER", check=False)
+        guest.call(Type.WRITE, f"data/vchan/{victim.domid}/x", "INTRUDER")
+        guest.call(Type.WRITE, f"data/vchan/{guest.domid}/vm", f"/vm/{vm_uuid}")
+        guest.call(Type.WRITE, "device/vif/0/backend", f"{victim.home}/backend/vif/{guest.domid}/0")
+        # The guest makes a transaction for the other VM fail.
+        tool = self.client("tool")
+        options = {"transaction": int(tool.call(Type.TRANSACTION_START)), "check": False}
+        tool.call(Type.READ, f"{victim.home}/name", **options)
+        tool.call(Type.READ, f"{guest.home}/data/x", **options)
+        tool.call(Type.WRITE, f"{victim.home}/data/x", "VICTIM", **options)
+        guest.call(Type.WRITE, "data/x", "INTRUDER")
+        tool.call(Type.TRANSACTION_END, "T", **options)
+        host.sync()
+        # A snapshot does not show that the guest wrote the link to the backend.
+        snapshot = self.dir / "snapshot.tar.gz"
+        host.vxs("report", "--since", "HEAD", "--keep", "/,vm-names", "-o", snapshot)
+        for source in (snapshot, host.history):
+            for vm, own, other in (victim, b"VICTIM", b"INTRUDER"), (guest, b"INTRUDER", b"VICTIM"):
+                with self.subTest(source=source.name, vm=own):
+                    self.vxs("report", f"dom{vm.domid}", "--keep", "/,vm-names", "-o", self.file, source=source)
+                    self.assertEqual(set(re.findall(own + b"|" + other, self.contents())), {own})
+        self.assertIn("READ /tool/inventory refused", self.vxs("log", "--op", "refused"))
+        self.assertIn('"conflict"', self.vxs("--json", "log", "--failed"))
+
     def test_reversed_period_is_rejected(self):
         self.host.boot()
         for value in "123":
