@@ -47,6 +47,8 @@ inline constexpr auto kDeviceClasses = std::to_array<DeviceClass>({
     {"vdispl", "vdispl", false, "the display backend is running", "drm_xen_front"},
     {"vsnd", "vsnd", false, "the sound backend is running", "snd_xen_front"},
     {"vtpm", "vtpm", false, "the vTPM is running", "xen-tpmfront"},
+    {"pvcalls", "pvcalls"},
+    {"vcamera", "vcamera"},
 });
 
 /// A class without a row has the defaults, and the same name at both ends.

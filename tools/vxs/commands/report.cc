@@ -256,7 +256,8 @@ class ReportWriter {
     const std::string file = shell_word(path_);
     context_.out.write(fmt::format(
         "Wrote {0} ({1} KiB).\nIt covers {2}.\n"
-        "Kept: times, domain and process IDs, permissions, and Xen's own names and states.\n"
+        "Kept: times, domain and process IDs, permissions, and Xen's names, states and "
+        "parameters.\n"
         "{3}\nReview it before you attach it:\n    tar -xOf {0} {4}\n",
         file, (bytes + 1023) / 1024, filtered_.coverage,
         options_.keep.empty()

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <bit>
 #include <cctype>
 
 #include "protocol/credentials.hh"
@@ -21,6 +22,7 @@ namespace vxs::tools {
 namespace {
 
 constexpr std::uint32_t kMaxPublicDomid = 0x7fef, kMaxPublicErrno = 133, kMaxPublicIndex = 255;
+constexpr std::uint32_t kMaxPublicSize = 16U << 20U;
 
 /// Accepts only the shortest decimal form.
 std::optional<std::uint32_t> public_number(std::string_view text, std::uint32_t max) {
@@ -94,6 +96,8 @@ bool Anonymiser::descend(const Pattern*& pattern, std::string_view name) const {
     return true;
   };
   if (!is_listed_word("DOMID CLASS ID ANY", name) && enter(name)) return true;
+  const std::string stem(name.substr(0, name.find_last_not_of("0123456789") + 1));
+  if (public_number(name.substr(stem.size()), kMaxPublicIndex) && enter(stem + '#')) return true;
   if (public_number(name, kMaxPublicDomid) && enter("DOMID")) return true;
   if (enter("CLASS"))
     return std::ranges::count(xen::kDeviceClasses, name, &xen::DeviceClass::backend) != 0;
@@ -172,9 +176,21 @@ std::string Anonymiser::value(std::string_view node_path, std::string_view origi
 
 std::optional<std::string> Anonymiser::public_value(const xen::PublicNodes& row,
                                                     std::string_view original) {
+  const auto is_listed = [&](std::string_view word) { return is_listed_word(row.words, word); };
   switch (row.form) {
     case xen::PublicForm::kWord:
-      if (is_listed_word(row.words, original)) return std::string(original);
+      if (is_listed(original)) return std::string(original);
+      break;
+    case xen::PublicForm::kWordList:
+      if (std::ranges::all_of(split(original, ','), is_listed)) return std::string(original);
+      break;
+    case xen::PublicForm::kCount:
+      if (public_number(original, kMaxPublicIndex)) return std::string(original);
+      break;
+    case xen::PublicForm::kSize:
+      if (const auto size = public_number(original, kMaxPublicSize);
+          size && std::popcount(*size) <= 1)
+        return std::string(original);
       break;
     case xen::PublicForm::kDomid:
       if (public_number(original, kMaxPublicDomid)) return std::string(original);

@@ -98,6 +98,7 @@ class SenderTest(Fixture):
         paths = [f"{back}/{key}" for key in "state script hotplug-error hotplug-status frontend domain params".split()]
         paths += [f"{guest.home}/{key}" for key in ("name", "vm", "domid", "control/shutdown", "data/state",
                   "device/PLANTED/PLANTED/state", "device/vif/987654321/state", "error/device/vif/0/error")]
+        paths += [f"{back}/{key}" for key in "num_devs sector-size opts-0 queue-987654321 PLANTED-0".split()]
         paths += [f"/vm/{vm_uuid}/name", f"/tool/{long_name}/{long_name}", "/local/domain/987654321/PLANTED"]
         for value in values:
             for path in paths:
@@ -260,6 +261,29 @@ PLANTED: PLANTED
                     self.assertEqual(set(re.findall(own + b"|" + other, self.contents())), {own})
         self.assertIn("READ /tool/inventory refused", self.vxs("log", "--op", "refused"))
         self.assertIn('"conflict"', self.vxs("--json", "log", "--failed"))
+
+    def test_standard_names_and_parameters_are_kept_but_no_addresses(self):
+        self.host.boot()
+        home = self.host.start_vm("web").home
+        kept = {"device/pci/0/num_devs": 2, "device/pci/0/state-1": 3, "device/vif/0/backend-id": 0,
+                "device/pci/0/opts-0": "msitranslate=0,permissive=1", "device/vif/0/mtu": 9000,
+                "device/vif/0/multi-queue-num-queues": 6, "device/vbd/768/sector-size": 4096,
+                "device/vbd/768/sectors": 0, "device/pvcalls/0/versions": "1,2", "device/vsnd/0/1/0/channels-max": 8,
+                "platform/acpi": "true", "hvmloader/bios": "ovmf"}
+        withheld = {"device/pci/0/dev-0": "0000:03:00.0", "device/pci/1/num_devs": 256, "device/vif/0/vlan": 7,
+                    "device/pci/0/opts-1": "permissive=1,private", "device/vif/1/mtu": 4711,
+                    "device/vif/0/queue-1/event-channel-tx": 9, "device/vbd/768/ring-ref12": 8,
+                    "device/vbd/832/sector-size": 4711, "device/vbd/832/sectors": 4096,
+                    "attr/vif/0/ipv4/0": "192.0.2.7", "bios-strings/system-serial-number": 1}
+        for key, value in (kept | withheld).items():
+            self.host.write(f"{home}/{key}", value)
+        self.host.sync()
+        self.report("web")
+        listing = self.vxs("ls", "-f", home)
+        for key, value in kept.items():
+            self.assertIn(f'{home}/{key} = "{value}"', listing)
+        for key in withheld:
+            self.assertIn(f'{home}/{key} = "withheld-', listing)
 
     def test_reversed_period_is_rejected(self):
         self.host.boot()
