@@ -158,6 +158,11 @@ class ReportWriter {
     }
     context_.out.flush();
     if (!context_.json()) print_key();
+    if (hides_cause_) {
+      print_error(
+          "warning: the cause of a failure is in an error message that the report withholds; add "
+          "'--keep errors', and review the result");
+    }
     return {};
   }
 
@@ -214,8 +219,8 @@ class ReportWriter {
     common.repository = "REPORT";
     common.subjects = context_.common.subjects;
     std::string text =
-        "Words such as vm-1, node-2, program-3 and withheld-4 are placeholders, and so are all "
-        "UUIDs.\n"
+        "Words such as vm-1, node-2, program-3 and withheld-4 are placeholders, and so are "
+        "UUIDs that start with zeros.\n"
         "Open it with 'vxs -R REPORT log' or 'vxs -R REPORT web', where REPORT is the archive.\n";
     const std::vector<std::string> commands{"why " + vm_operand_,
                                             "vms -n 30",
@@ -227,6 +232,9 @@ class ReportWriter {
     for (const std::string& command : commands) {
       const auto captured = VXS_TRY(capture_command(command, common, (*unpacked)->path()));
       text += fmt::format("\n=== vxs {}\n{}", trim(command), captured.first);
+      // Without a VM, `why` lists only recent failures.
+      if (command.starts_with("why") || (vm_operand_.empty() && command.starts_with("vms")))
+        hides_cause_ |= anonymiser_.has_withheld_error(captured.first);
       for (const std::string_view line : split_lines(captured.second)) {
         const auto has = [line](const std::string& part) {
           return line.find(part) != std::string_view::npos;
@@ -262,7 +270,7 @@ class ReportWriter {
         file, (bytes + 1023) / 1024, filtered_.coverage,
         options_.keep.empty()
             ? "Other text is withheld; '--keep errors' adds the messages of scripts and drivers."
-            : "The summary lists the text that --keep has added.",
+            : "The text that --keep has added can contain real names; the summary lists it.",
         kReportSummary));
     if (!filtered_.history.main.is_null())
       context_.out.write(fmt::format("    vxs -R {} log -p\n", file));
@@ -279,7 +287,7 @@ class ReportWriter {
         text += fmt::format("\n    {:<11} {}", placeholder, protocol::escaped(original));
     }
     if (!text.empty())
-      print_error("note: these names are not in the file (--json lists all):" + text);
+      print_error("note: placeholders (keep this list private; --json lists all):" + text);
   }
 
   Context& context_;
@@ -288,7 +296,7 @@ class ReportWriter {
   Anonymiser anonymiser_;
   FilteredHistory filtered_{.coverage = "no history, because none could be read"};
   std::string vm_operand_;
-  bool has_commits_ = false;
+  bool has_commits_ = false, hides_cause_ = false;
 };
 
 int run(Context& context, const ReportOptions& options) {

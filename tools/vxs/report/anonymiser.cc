@@ -207,10 +207,13 @@ std::optional<std::string> Anonymiser::public_value(const xen::PublicNodes& row,
       return std::string(original.substr(0, original.size() - image.size())) +
              (image.empty() ? "" : withheld(image));
     }
-    case xen::PublicForm::kMessage:
-      if (const auto error = public_number(consume_until(original, ' '), kMaxPublicErrno))
-        return fmt::format("{} {}", *error, withheld(original));
-      break;
+    case xen::PublicForm::kMessage: {
+      std::string_view text = original;
+      const auto error = public_number(consume_until(text, ' '), kMaxPublicErrno);
+      const std::string message = withheld(error ? text : original);
+      withheld_errors_.insert(message);
+      return error ? fmt::format("{} {}", *error, message) : message;
+    }
     case xen::PublicForm::kLink:
     case xen::PublicForm::kWithheld:
       break;
@@ -222,6 +225,15 @@ std::string Anonymiser::withheld(std::string_view original) {
   // Two masked values may differ although their texts are equal.
   if (has_masked_credential(original)) return std::string(store::kRedacted);
   return placeholder("withheld", original);
+}
+
+bool Anonymiser::has_withheld_error(std::string_view text) const {
+  while (!text.empty()) {
+    const std::string word(text.begin(), std::ranges::find_if_not(text, is_node_name_character));
+    if (!word.empty() && withheld_errors_.contains(word)) return true;
+    text.remove_prefix(std::max<std::size_t>(word.size(), 1));
+  }
+  return false;
 }
 
 std::string Anonymiser::vm_name(std::string_view original) {

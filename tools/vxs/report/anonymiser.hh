@@ -52,6 +52,8 @@ class Anonymiser {
   [[nodiscard]] std::string placeholder(const std::string& kind, std::string_view original);
   [[nodiscard]] std::size_t number(const std::string& kind, std::string_view original);
 
+  /// Returns true if `text` contains the placeholder of an error message.
+  [[nodiscard]] bool has_withheld_error(std::string_view text) const;
   /// The texts that were returned only because of KeptData.
   [[nodiscard]] const std::set<std::string>& extra_texts() const { return extra_texts_; }
   /// Returns the placeholders of one kind, in order, and the texts that they stand for.
@@ -79,7 +81,7 @@ class Anonymiser {
   store::Redaction secrets_;
   std::vector<Pattern> patterns_;
   std::map<std::string, std::map<std::string, std::size_t>> numbers_;
-  std::set<std::string> extra_texts_;
+  std::set<std::string> extra_texts_, withheld_errors_;
 };
 
 }  // namespace vxs::tools

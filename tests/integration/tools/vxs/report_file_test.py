@@ -285,6 +285,20 @@ PLANTED: PLANTED
         for key in withheld:
             self.assertIn(f'{home}/{key} = "withheld-', listing)
 
+    def test_sender_is_warned_of_a_withheld_cause_and_of_kept_names(self):
+        self.host.boot()
+        self.host.start_vm("healthy")
+        back = f"/local/domain/0/backend/vif/{self.host.start_vm('payroll', connects=False).domid}/0"
+        self.host.write(f"{back}/hotplug-error", "no bridge for payroll")
+        self.host.write(f"{back}/hotplug-status", "error")
+        self.host.sync()
+        for arguments, is_hidden in ("", True), ("payroll", True), ("healthy", False), ("payroll --keep errors", False):
+            result = self.host.vxs("report", "-o", self.file, *arguments.split())
+            self.assertEqual("the cause of a failure" in result.stderr, is_hidden, arguments)
+        self.assertIn(b"payroll", self.contents())
+        self.assertIn("can contain real names", result.stdout)
+        self.assertRegex(result.stderr, r"keep this list private.*\n +vm-1 +payroll")
+
     def test_reversed_period_is_rejected(self):
         self.host.boot()
         for value in "123":
