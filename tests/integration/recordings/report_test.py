@@ -4,7 +4,7 @@ import unittest
 
 import why_test
 from long_run import quick_or_full
-from programs import RECORDINGS, json_lines
+from programs import RECORDINGS, json_lines, run_vxs
 from why_test import revision
 
 STRIDE = quick_or_full(12, 1)
@@ -94,7 +94,12 @@ class ReportTest(unittest.TestCase):
         domain = f"dom{diagnosis['domid']}"
         [withheld] = self.query(self.report(domain), "why", domain)[1]
         self.assertRegex(withheld["summary"], r"vif-bridge failed on vif\d: withheld-\d+")
-        self.assertIn("--keep", withheld["scope"])
+        file = self.directory / "report.tar.gz"
+        self.assertIn("--keep errors", self.vxs("report", domain, "-o", file).stderr)
+        # The recipient gets one caveat.
+        result = run_vxs("-R", file, "why", domain, statuses=(1,))
+        self.assertRegex(result.stderr, rf"^vxs: note: this report covers only {domain}, \S+ to \S+; [a-z ]+\n$")
+        self.assertNotRegex(result.stdout, "Note:|Scope:")
         [kept] = self.query(self.report(domain, "--keep", "errors"), "why", domain)[1]
         self.assertEqual(kept["summary"], diagnosis["summary"])
 

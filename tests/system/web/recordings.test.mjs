@@ -374,7 +374,7 @@ testRecording(
       await page.goto(`${server.origin}/#/transactions`);
       await (await see('.race', 'conflict with')).click();
       await see('aside .command code[title*="report.tar.gz show"]');
-      await see('body > .note', 'placeholders');
+      await see('body > .note', 'private text is replaced');
       assert.equal(await page.getByText('this report covers').count(), 1);
       await assertAccessible(page);
     } finally {

@@ -81,7 +81,7 @@ std::string describe_report(const reader::Repository& repository) {
       [&](const store::ObjectId& id) { return reader::read_commit(repository, id); });
   if (!head || !store::is_report(head->message.boot_id)) return {};
   const bool has_coverage = head->message.marker == store::kReportEndMarker;
-  return fmt::format("this report covers {}; most names and values are placeholders",
+  return fmt::format("this report covers {}; private text is replaced",
                      has_coverage ? head->message.reason : "part of a history");
 }
 

@@ -16,6 +16,7 @@
 #include "store/history/reader/vm.hh"
 #include "store/xen/paths.hh"
 #include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/context/missing.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 #include "tools/vxs/output/display.hh"
@@ -234,7 +235,8 @@ Result<void> InstanceLinker::note_missing_runs(diagnosis::Diagnosis& diagnosis) 
   const auto expired = VXS_TRY(reader::find_removed(
       repository_, head_,
       {.since_us = first_us - diagnosis::kCrashLoopUptime, .until_us = first_us}));
-  if (!expired.empty() && !vm.has_expired_start)
+  // Every query on a report already states its period.
+  if (!expired.empty() && !vm.has_expired_start && !is_report(repository_))
     diagnosis.notes.emplace_back(
         "older history is missing, so any crashes just before this start are not counted");
   return {};

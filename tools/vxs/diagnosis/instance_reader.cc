@@ -17,7 +17,6 @@
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/history_source.hh"
 #include "store/history/format/meta_file.hh"
-#include "store/history/format/report_marks.hh"
 #include "store/history/reader/boundary.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
@@ -117,12 +116,6 @@ class InstanceReader {
         history_.until_us += last.time_us - corrected_us;
       }
       history_.until_us = std::max(history_.until_us, last.time_us);
-    }
-    if (is_report_) {
-      history_.scope.append(history_.scope.empty() ? "" : "; ")
-          .append(
-              "a report, in which withheld-N stands for text that only its sender has (see --keep "
-              "in 'vxs help report')");
     }
     enforce_seq_order(history_.records);
     instance_.history = std::move(history_);
@@ -256,7 +249,6 @@ class InstanceReader {
     history_.is_filtered = source.has(store::Caveat::kFiltered);
     history_.is_partial = history_.is_filtered || (source.is_excerpt() && !is_created);
     history_.scope = describe_scope(source);
-    is_report_ = store::is_report(first.message.boot_id);
   }
 
   /// Ends the instance because the next one has started.
@@ -564,7 +556,6 @@ class InstanceReader {
   std::vector<std::pair<std::uint64_t, std::uint64_t>> gaps_;
   std::optional<InstanceCommit> gap_start_;  ///< The last commit before the current such run.
   bool is_finished_ = false;
-  bool is_report_ = false;
 
   std::set<DomId> domains_;
   std::set<std::string> backends_;  ///< The backend directories that the toolstack linked to.

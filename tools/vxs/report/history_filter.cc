@@ -58,9 +58,7 @@ class HistoryFilter {
     }
     std::string text = scope_.domains.empty()
                            ? "all nodes"
-                           : fmt::format("only dom{} and the changes that collided with {}",
-                                         fmt::join(scope_.domains, ", dom"),
-                                         scope_.domains.size() == 1 ? "it" : "them");
+                           : fmt::format("only dom{}", fmt::join(scope_.domains, ", dom"));
     if (scope_.domains.empty() && store::is_vm_report(first.message.boot_id))
       text = "only some VMs";
     if (!first.source().has_times()) return text;
@@ -72,15 +70,17 @@ class HistoryFilter {
       return head.message.marker == store::kReportEndMarker &&
              head.message.reason.find(limit) != std::string_view::npos;
     };
-    std::string end = reader::format_utc_time(scope_.end_us);
+    const auto format_time = [](std::int64_t us) {
+      return reader::format_utc_time(us - us % kMicroseconds);
+    };
+    std::string end = format_time(scope_.end_us);
     if (inherits(kUnknownChanges) && (scope_.next.is_null() || scope_.next == head_id)) {
       end += fmt::format(" (the last {}; queries assume none)", kUnknownChanges);
     } else if (scope_.source_end_us) {
       end = fmt::format("{} (later {}; queries assume none until {})",
-                        reader::format_utc_time(*scope_.source_end_us), kUnknownChanges, end);
+                        format_time(*scope_.source_end_us), kUnknownChanges, end);
     }
-    return fmt::format("{}, from #{} at {} to {}{}", text, first.message.newest_seq(),
-                       reader::format_utc_time(first.time_us), end,
+    return fmt::format("{}, {} to {}{}", text, format_time(first.time_us), end,
                        is_incomplete || inherits(kUnrecordedFailures) ? kUnrecordedFailures : "");
   }
 

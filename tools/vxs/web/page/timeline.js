@@ -94,11 +94,13 @@ export function Timeline({ route }) {
     rows.length === 0 && !since
       ? 'No VMs yet. New VMs appear here automatically.'
       : 'No VMs match this filter in this time range.';
+  // The note at the top of the page already states where a report starts.
+  const missing = expired.filter((range) => range.start_time || !range.causes?.includes('report'));
   const list = {
     instances,
     loadMore,
     route,
-    notes: html`<${Expired} ranges=${expired} />`,
+    notes: html`<${Expired} ranges=${missing} />`,
     tabs: html`
       <${FilterTabs} instances=${inRange} hasMore=${hasMore || !isComplete} show=${show} />
     `,
