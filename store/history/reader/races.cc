@@ -32,10 +32,6 @@ struct RacingClient {
     return {entry.message.domid(), process_field(own.peer, "host"),
             parse_integer<std::int32_t>(number).value_or(0), own.id.value_or(0), own.peer.empty()};
   }
-  static RacingClient of(const WatchEvent& watch) {
-    const WatchClient& own = watch.client;
-    return {own.domid, own.host, own.pid, watch.connection, own.command.empty()};
-  }
   [[nodiscard]] bool is(const RacingClient& other) const {
     return domid == other.domid && host == other.host && pid == other.pid &&
            is_ring == other.is_ring && (is_ring || pid != 0 || connection == other.connection);
@@ -280,7 +276,8 @@ class RaceFinder::Index {
 
   /// Returns the last change to the node before `request`, if it was recent and by another client.
   Result<std::optional<Race>> find_previous(Race::Kind kind, const Request& request) {
-    const auto window_us = kind == Race::Kind::kSuspicion ? kSuspicionWindowUs : kRaceNoteWindowUs;
+    const auto window_us =
+        kind == Race::Kind::kSuspicion ? kSuspicionWindowUs : kRecreationWindowUs;
     std::optional<Race> race;
     // Returns true to continue with older commits.
     const auto visit = [&](const ObjectId& id) -> Result<bool> {
@@ -377,18 +374,6 @@ Result<std::optional<Race>> RaceFinder::find(const HistoryCommit& entry) {
       return race;
   }
   return std::nullopt;
-}
-
-Result<std::optional<Race>> RaceFinder::find(const WatchEvent& watch) {
-  // Drivers and toolstacks read these nodes when the watch first fires.
-  const xen::Place place = xen::parse(watch.path);
-  if (is_xenbus_state(place) || place.side == xen::Side::kConsole ||
-      (place.is_in_device_end() && watch.client.command.empty()))
-    return std::nullopt;
-  const Index::Request request{watch.path, watch.seq, watch.time_us, RacingClient::of(watch)};
-  auto race = VXS_TRY(index_->find_previous(Race::Kind::kLateWatch, request));
-  if (race && (!left_a_value(*race) || is_bulk_change(race->other))) race.reset();
-  return race;
 }
 
 Result<void> RaceFinder::walk_suspicions(

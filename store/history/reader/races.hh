@@ -13,14 +13,12 @@
 #include <string>
 
 #include "store/base/result.hh"
-#include "store/history/format/watch_log.hh"
 #include "store/history/reader/change_log.hh"
 
 namespace vxs::store::reader {
 
 inline constexpr std::int64_t kSuspicionWindowUs = 100'000;
-/// The longest interval for kRecreated and kLateWatch.
-inline constexpr std::int64_t kRaceNoteWindowUs = 5'000'000;
+inline constexpr std::int64_t kRecreationWindowUs = 5'000'000;
 
 /// Relates a request to `other`, which is another client's change to `path`.
 struct Race {
@@ -30,7 +28,6 @@ struct Race {
     kSuspicion,
     // These also occur on healthy hosts.
     kRecreated,    ///< A write recreated the node that `other` had just removed.
-    kLateWatch,    ///< A watch was registered on the node that `other` had just written.
     kEarlyDenial,  ///< A request was denied just before `other` granted the permission.
   };
   Kind kind = Kind::kSuspicion;
@@ -50,8 +47,6 @@ class RaceFinder {
 
   /// `entry` is as walk_log() presents it.
   [[nodiscard]] Result<std::optional<Race>> find(const HistoryCommit& entry);
-  /// `watch` is a registration.
-  [[nodiscard]] Result<std::optional<Race>> find(const WatchEvent& watch);
 
   /// Calls `visit` for each suspicion within the bounds of `range`, newest first, on the nodes
   /// whose index key `accepts` accepts. Reads only the commits that the index cannot rule out.

@@ -116,7 +116,7 @@ class PlainTest(LiveHistoryTest):
         self.assertEqual(row["suspicion_count"], len(expected))
         self.assertEqual(len(set(re.findall(r"attach\[\d+]", self.screen("top", "conflicts")))), 2)
 
-    def test_notes_on_a_stray_write_and_a_late_watch(self):
+    def test_a_stray_write_has_a_note_and_a_late_watch_has_none(self):
         owner, other = self.script("owner"), self.script("other")
         owner("mkdir /local/domain/1", "rm /local/domain/1")
         other("write /local/domain/1/memory/target 5")
@@ -127,9 +127,11 @@ class PlainTest(LiveHistoryTest):
                                            if entry["op"] != "unwatch"]
         self.assertIn("memory/target", stray["description"])
         self.assertIn("memory/target", stray["subject"])
-        for entry, kind, cause in ((stray, "recreated", removal), (watch, "late_watch", ready)):
-            self.assertEqual(races(entry), [(kind, cause["seq"])] * (seconds_between(cause, entry) <= 5))
+        self.assertEqual(races(stray), [("recreated", removal["seq"])] * (seconds_between(removal, stray) <= 5))
+        self.assertEqual((ready["op"], watch["op"], races(watch)), ("create", "watch", []))
+        for entry in stray, watch:
             self.assertEqual(races(*self.vxs("show", entry["seq"])), races(entry))
+        self.assertEqual(self.log("--races", "/ready"), [])
         self.assertEqual(self.vxs("top", "conflicts"), [])
 
     def test_only_a_lost_request_to_close_makes_a_state_suspicious(self):

@@ -22,8 +22,8 @@ LogQuery make_log_query(const Selection& selection, const LogOptions& options, b
   LogQuery query = selection.query(noun);
   // Scripts take the first object of `log --json PATH` for the last change, so JSON needs --graph.
   const bool is_full = selection.has_subject() && (options.style.graph || !is_json);
-  if (!options.failed && !options.overwrites && !options.transactions &&
-      (is_full || options.races || selection.is_watches_only()))
+  if (!options.failed && !options.overwrites && !options.transactions && !options.races &&
+      (is_full || selection.is_watches_only()))
     query = selection.full_query(noun);
   query.only_races = options.races;
   if (options.overwrites && !options.selection.by.empty())
@@ -81,7 +81,7 @@ Command log_command() {
       .excludes("--failed");
   command
       .add("--races", &options.races,
-           "Select overwrites, suspected races, recreated nodes, late watches and early denials")
+           "Select overwrites, suspected races, recreated nodes and early denials")
       .excludes("--failed");
   command.add("--graph", &style.graph, "Draw transactions as branches, including failed ones");
   command.add("-p,--patch", &style.patch, "Show the changed values and permissions");

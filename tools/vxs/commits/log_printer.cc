@@ -159,9 +159,8 @@ class LogPrinter {
                                                                    const reader::LogFilter& range,
                                                                    bool is_bounded) const {
     if (!query_.matches_watch) return nullptr;
-    return std::make_unique<reader::WatchChanges>(
-        repository_, head, range, query_.matches_watch,
-        is_bounded && !query_.only_watches && (!query_.only_races || bounds_races()));
+    return std::make_unique<reader::WatchChanges>(repository_, head, range, query_.matches_watch,
+                                                  is_bounded && !query_.only_watches);
   }
 
   [[nodiscard]] bool bounds_races() const {
@@ -219,10 +218,7 @@ class LogPrinter {
       while (watches != nullptr && wants_more()) {
         const auto change = VXS_TRY(watches->take_after(position));
         if (!change) break;
-        if (query_.only_races &&
-            !(change->is_start() && VXS_TRY(lookups_->races.find(change->watches.front()))))
-          continue;
-        add(VXS_TRY(WatchEntry::create(*change, lookups_->formatter, lookups_->races)));
+        add(WatchEntry::create(*change, lookups_->formatter));
         ++count;
         last_seq = change->seq;
       }
@@ -251,7 +247,7 @@ class LogPrinter {
       }));
     }
     VXS_TRY(status);
-    VXS_TRY(add_watches_after(unexamined_seq_.value_or(0)));
+    VXS_TRY(add_watches_after(0));
     if (!wants_more()) filter.after_seq = last_seq;
     return count;
   }
@@ -324,7 +320,7 @@ class LogPrinter {
 
   void print(const WatchEntry& entry) {
     if (context_.json()) {
-      context_.out.write(entry.json(labels_));
+      context_.out.write(entry.json());
     } else {
       text_.write(entry);
     }

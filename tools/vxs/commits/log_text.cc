@@ -99,9 +99,7 @@ void LogText::write(const WatchEntry& entry) {
     out_.write(Colour::kCyan, entry.author + ':');
     out_.write(' ' + entry.describe());
   }
-  std::vector<StyledText> notes;
-  if (entry.race) notes.push_back(describe_race(*entry.race, labels_));
-  write_notes(notes);
+  write_notes({});
 }
 
 void LogText::write_patch_line(const StyledText& line) {

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "store/base/result.hh"
+#include "store/history/reader/races.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/commits/graph_layout.hh"
 #include "tools/vxs/commits/log_style.hh"

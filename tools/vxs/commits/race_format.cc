@@ -34,8 +34,6 @@ StyledText describe_race(const reader::Race& race, reader::VmLabels& labels) {
     case kRecreated:
       return {Colour::kYellow, fmt::format("recreated {} {} removed it",
                                            labels.path(race.other, race.path) + ',', when)};
-    case kLateWatch:
-      return {Colour::kYellow, "registered " + when + " wrote this node"};
     case kEarlyDenial:
       return {Colour::kYellow, "denied " + when + " granted the permission"};
     case kSuspicion:
@@ -46,7 +44,7 @@ StyledText describe_race(const reader::Race& race, reader::VmLabels& labels) {
 }
 
 Json races_json(const std::optional<reader::Race>& race, reader::VmLabels& labels) {
-  constexpr std::array kNames{"suspicion", "recreated", "late_watch", "early_denial"};
+  constexpr std::array kNames{"suspicion", "recreated", "early_denial"};
   Json list = Json::array();
   if (!race) return list;
   list.push_back({{"kind", kNames.at(static_cast<std::size_t>(race->kind))},

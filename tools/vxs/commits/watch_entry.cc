@@ -5,17 +5,14 @@
 #include <utility>
 
 #include "store/history/reader/revision.hh"
-#include "tools/vxs/commits/race_format.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 
-Result<WatchEntry> WatchEntry::create(reader::WatchChange change, WatchFormatter& formatter,
-                                      reader::RaceFinder& races) {
+WatchEntry WatchEntry::create(reader::WatchChange change, WatchFormatter& formatter) {
   WatchEntry entry{std::move(change)};
   store::WatchEvent watch = entry.change.watches.front();
-  if (entry.change.is_start()) entry.race = VXS_TRY(races.find(watch));
   entry.client = escape_line_breaks(formatter.client(watch));
   watch.client.pid = 0;
   entry.author = escape_line_breaks(formatter.client(watch));
@@ -30,7 +27,7 @@ std::string WatchEntry::describe() const {
   return "unwatch " + text;
 }
 
-std::string WatchEntry::json(reader::VmLabels& labels) const {
+std::string WatchEntry::json() const {
   Json paths = Json::array();
   for (const store::WatchEvent& watch : change.watches) paths.push_back(watch.path);
   return json_line("watch_change", {{"seq", change.seq},
@@ -43,7 +40,7 @@ std::string WatchEntry::json(reader::VmLabels& labels) const {
                                     {"description", describe()},
                                     {"paths", std::move(paths)},
                                     {"changes", Json::array()},
-                                    {"races", races_json(race, labels)}});
+                                    {"races", Json::array()}});
 }
 
 Result<bool> print_watch_details(Context& context, const reader::Repository& repository, Seq seq) {
@@ -59,11 +56,10 @@ Result<bool> print_watch_details(Context& context, const reader::Repository& rep
   const auto commit = VXS_TRY(reader::read_commit(repository, head));
   reader::VmLabels labels(repository);
   WatchFormatter formatter(commit, labels);
-  reader::RaceFinder races(repository);
-  const WatchEntry entry = VXS_TRY(WatchEntry::create(*change, formatter, races));
+  const WatchEntry entry = WatchEntry::create(*change, formatter);
   Output& out = context.out;
   if (context.json()) {
-    out.write(entry.json(labels));
+    out.write(entry.json());
     return true;
   }
   const auto field = [&](std::string_view name, const std::string& value) {
@@ -75,9 +71,8 @@ Result<bool> print_watch_details(Context& context, const reader::Repository& rep
   field("Client:", fmt::format("{}, connection {}", entry.client, change->watches[0].connection));
   out.write("\n");
   write_line(out, {Colour::kBold, "    " + entry.author + ": " + entry.describe()});
-  if (entry.race || !change->is_start()) out.write("\n");
-  if (entry.race) write_hanging(out, describe_race(*entry.race, labels), 0);
   if (change->is_start()) return true;
+  out.write("\n");
   for (const store::WatchEvent& watch : change->watches) {
     field(watch.kind == store::WatchEvent::Kind::kWatch ? fmt::format("From #{}:", watch.seq)
                                                         : "From unknown:",

@@ -1,12 +1,8 @@
 // A change to a client's watches, as an entry of `vxs log` and `vxs show`.
 #pragma once
 
-#include <optional>
 #include <string>
 
-#include <nlohmann/json_fwd.hpp>
-
-#include "store/history/reader/races.hh"
 #include "store/history/reader/watches.hh"
 #include "tools/vxs/commits/matching_watches.hh"
 
@@ -14,18 +10,14 @@ namespace vxs::tools {
 
 struct WatchEntry {
   reader::WatchChange change;
-  std::optional<reader::Race> race{};
   std::string author{}, client{};  ///< As commit_author() and commit_client() return them.
 
-  /// Errors: kIo.
-  [[nodiscard]] static Result<WatchEntry> create(reader::WatchChange change,
-                                                 WatchFormatter& formatter,
-                                                 reader::RaceFinder& races);
+  [[nodiscard]] static WatchEntry create(reader::WatchChange change, WatchFormatter& formatter);
 
   /// Returns "watch /a" or "unwatch /a and 2 more (disconnected)".
   [[nodiscard]] std::string describe() const;
   /// Returns a "watch_change" object and a newline.
-  [[nodiscard]] std::string json(reader::VmLabels& labels) const;
+  [[nodiscard]] std::string json() const;
 };
 
 /// Prints the change to watches in record `seq`. Returns false if there is none. Errors: kIo,

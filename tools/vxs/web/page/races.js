@@ -46,7 +46,6 @@ export const counterpartsOf = (row) => [...collisionsOf(row), ...(row.races ?? [
 const raceNames = {
   suspicion: '≈ suspicion: replaced',
   recreated: 'recreated after',
-  late_watch: 'registered after',
   early_denial: 'denied before',
 };
 /// Returns a short form of the `message` of an element of `races`.
