@@ -4,6 +4,7 @@
 #include <array>
 
 #include "protocol/path_glob.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::xen {
 
@@ -23,6 +24,13 @@ bool is_command_node(std::string_view path) noexcept {
     return protocol::path_glob_matches(glob, path);
   };
   return std::ranges::any_of(kCommands, matches) && !matches("/local/domain/*/control/*feature-*");
+}
+
+bool is_hotplug_failure(std::string_view path, std::string_view value) noexcept {
+  const Place place = parse(path);
+  if (place.side != Side::kBackend) return false;
+  if (place.key == "hotplug-status") return value == "error" || value == "busy";
+  return place.key == "hotplug-error";
 }
 
 bool may_hold_disk_target(std::string_view path) noexcept {

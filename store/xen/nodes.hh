@@ -9,6 +9,9 @@ namespace vxs::xen {
 /// control/shutdown does.
 [[nodiscard]] bool is_command_node(std::string_view path) noexcept;
 
+/// Returns true if a hotplug script reports its failure by writing `value` to this node.
+[[nodiscard]] bool is_hotplug_failure(std::string_view path, std::string_view value) noexcept;
+
 /// Returns true if the node may hold the target of a disk, or a copy of one.
 [[nodiscard]] bool may_hold_disk_target(std::string_view path) noexcept;
 

@@ -14,6 +14,7 @@
 #include "store/history/format/refusal.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/refusals.hh"
+#include "store/xen/nodes.hh"
 #include "store/xen/place.hh"
 
 namespace vxs::store::reader {
@@ -154,7 +155,20 @@ bool is_protocol_reply(const HistoryCommit& entry, const Race& race) {
          (is_reply && place.subpath.starts_with("/control/"));
 }
 
+bool reports_script_failure(const HistoryCommit& entry, std::string_view path) {
+  return xen::is_hotplug_failure(path, last_change_of(entry, path)->new_value());
+}
+
+bool is_stray_write(const HistoryCommit& entry, const Race& race) {
+  // netback removes the status when it closes, and only then does the removal script run.
+  return last_change_of(race.other, race.path)->op() == Op::kRm &&
+         !reports_script_failure(entry, race.path);
+}
+
 bool is_suspicious(const HistoryCommit& entry, const Race& race) {
+  // A script that fails in a subshell reports the failure from both processes.
+  if (reports_script_failure(race.other, race.path) && reports_script_failure(entry, race.path))
+    return false;
   // syslog has only whole seconds, which cannot show so short an interval.
   const bool is_imprecise =
       race.interval_us == 0 && entry.time_us % kSecondUs == 0 && entry.source().is_ingested();
@@ -369,8 +383,7 @@ Result<std::optional<Race>> RaceFinder::find(const HistoryCommit& entry) {
                                  RacingClient::of(entry), range ? entry.id : ObjectId{}};
     auto race = VXS_TRY(
         index_->find_previous(is_write ? Race::Kind::kSuspicion : Race::Kind::kRecreated, request));
-    if (race && (is_write ? is_suspicious(entry, *race)
-                          : last_change_of(race->other, race->path)->op() == Op::kRm))
+    if (race && (is_write ? is_suspicious(entry, *race) : is_stray_write(entry, *race)))
       return race;
   }
   return std::nullopt;

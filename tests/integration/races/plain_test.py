@@ -134,6 +134,26 @@ class PlainTest(LiveHistoryTest):
         self.assertEqual(self.log("--races", "/ready"), [])
         self.assertEqual(self.vxs("top", "conflicts"), [])
 
+    def test_a_failing_script_races_only_with_a_success_or_a_removed_device(self):
+        other, script = self.script("other"), self.script("vif-bridge")
+        cases = (("rm DEVICE/hotplug-status", "hotplug-status error", None),
+                 ("rm DEVICE/hotplug-status", "hotplug-status busy", None),
+                 ("write DEVICE/hotplug-status error", "hotplug-status error", None),
+                 ("write DEVICE/hotplug-error first", "hotplug-error second", None),
+                 ("rm DEVICE/hotplug-status", "hotplug-status connected", "recreated"),
+                 ("rm DEVICE", "hotplug-status error", "recreated"),
+                 ("write DEVICE/hotplug-status connected", "hotplug-status error", "suspicion"),
+                 ("write DEVICE/hotplug-status error", "hotplug-status connected", "suspicion"))
+        devices = {f"/local/domain/0/backend/vif/1/{number}": case for number, case in enumerate(cases)}
+        for device, (request, report, _) in devices.items():
+            other(f"mkdir {device}/hotplug-status", request.replace("DEVICE", device))
+            script(f"write {device}/{report}")
+        self.stop()
+        for device, (request, report, kind) in devices.items():
+            later, earlier, *_ = self.log(device)
+            is_marked = kind and seconds_between(earlier, later) <= {"recreated": 5, "suspicion": 0.1}[kind]
+            self.assertEqual(races(later), [(kind, earlier["seq"])] if is_marked else [], (request, report))
+
     def test_only_a_lost_request_to_close_makes_a_state_suspicious(self):
         toolstack, backend = self.script("xl"), self.script("qemu")
         state = "/local/domain/0/backend/qdisk/1/768/state"

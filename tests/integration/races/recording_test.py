@@ -13,6 +13,15 @@ from programs import BUILD, RECORDINGS, SOURCE, import_recording, run
 # A command in a console block, and its output.
 SAMPLE = re.compile(r"^\$ vxs (.*)\n((?:(?!\$ |```).*\n)*)", re.MULTILINE)
 
+KNOWN_RACES = [
+    # Planted.
+    ("vxenstored/races", "overwrite", "/local/domain/3/cpu/1/availability"),
+    ("vxenstored/sample", "overwrite", "/local/domain/8/cpu/1/availability"),
+    ("vxenstored/sample", "suspicion", "/tool/jobs"),
+    # A script's error brings back the directory that xenopsd has removed.
+    ("vxenstored/xenopsd", "recreated", "/local/domain/0/backend/vif/7"),
+]
+
 
 class RecordingTest(HistoryTest):
     def setUp(self):
@@ -74,13 +83,17 @@ class RecordingTest(HistoryTest):
         self.assertLess(selected("web2:memory/target"), selected("**/memory/target"))
         self.assertEqual(selected("--since 1h"), selected(""))
 
-    def test_the_recordings_raise_no_false_suspicion(self):
+    def test_the_recordings_have_only_planted_or_real_races(self):
+        found = []
         for path in sorted(RECORDINGS.glob("*/*.xz")):
             self.repository = self.directory / f"{path.parent.name}-{path.stem}.git"
             import_recording(path, self.repository)
-            suspects = {entry["author"] for entry in self.vxs("log", "--races")
-                        for race in entry.get("races", []) if race["kind"] == "suspicion"}
-            self.assertEqual(suspects, {"snapshot"} if path.name.startswith("sample.") else set(), path)
+            name = f"{path.parent.name}/{path.name.partition('.')[0]}"
+            for entry in self.vxs("log", "--races"):
+                if "seq" in entry:
+                    race = (entry["races"] or entry["transaction"]["overwrites"])[0]
+                    found.append((name, race.get("kind", "overwrite"), race["path"]))
+        self.assertCountEqual(found, KNOWN_RACES)
 
     def test_printed_names_are_accepted_as_input(self):
         log = self.vxs("log", "--graph")
