@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Checks vxs and its documentation against the recordings `races` and `sample`. See README.md."""
 
+import lzma
 import os
 import re
 import shlex
@@ -94,6 +95,14 @@ class RecordingTest(HistoryTest):
                     race = (entry["races"] or entry["transaction"]["overwrites"])[0]
                     found.append((name, race.get("kind", "overwrite"), race["path"]))
         self.assertCountEqual(found, KNOWN_RACES)
+
+    def test_a_race_within_a_millisecond_has_a_readable_interval(self):
+        stream = lzma.decompress((RECORDINGS / "vxenstored/sample.fast-export.xz").read_bytes())
+        faster = self.directory / "faster.fast-export.xz"
+        faster.write_bytes(lzma.compress(stream.replace(b"07:22:59.992", b"07:22:59.989"), preset=0))
+        self.repository = self.directory / "faster.git"
+        import_recording(faster, self.repository)
+        self.assertIn("suspected race: under 1 ms after #444", self.screen("log", "--races"))
 
     def test_printed_names_are_accepted_as_input(self):
         log = self.vxs("log", "--graph")

@@ -14,13 +14,11 @@ namespace {
 
 std::string format_race_interval(const reader::Race& race) {
   const std::int64_t us = race.interval_us;
-  if (race.other.source().is_ingested()) {
-    // A trace log or syslog has only whole seconds, and an access log only milliseconds.
-    if (race.other.time_us % kSecondUs == 0 && us % kSecondUs == 0)
-      return "under " + format_elapsed(us + kSecondUs);
-    if (us == 0) return "under 1 ms";
-  }
-  return us < kSecondUs / 1000 ? fmt::format("{} µs", us) : format_elapsed(us);
+  // A trace log or syslog has only whole seconds.
+  if (race.other.source().is_ingested() && race.other.time_us % kSecondUs == 0 &&
+      us % kSecondUs == 0)
+    return "under " + format_elapsed(us + kSecondUs);
+  return us < kSecondUs / 1000 ? "under 1 ms" : format_elapsed(us);
 }
 
 }  // namespace
