@@ -43,7 +43,7 @@ class Repository {
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
   [[nodiscard]] bool trusts_index() const noexcept { return index_ == Index::kTrusted; }
-  /// No daemon writes to a copy, so a time of day refers to its last day; see parse_revision().
+  /// No daemon writes to a copy, so relative times count from its end; see parse_revision().
   void mark_as_copy() noexcept { is_copy_ = true; }
   [[nodiscard]] bool is_copy() const noexcept { return is_copy_; }
   /// Sets the function that report_end() calls, for a history that may lack later changes.

@@ -110,16 +110,13 @@ std::int64_t last_failure_us(const Repository& repository) {
 }
 
 /// Parses a revision without ancestry suffixes.
-Result<Revision> parse_base_revision(const Repository& repository, std::string_view text,
-                                     bool bounds_range) {
+Result<Revision> parse_base_revision(const Repository& repository, std::string_view text) {
   // vxs abbreviates commit IDs to this length. About one in 110 abbreviated IDs consists only of
   // digits and looks like a sequence number.
   constexpr std::size_t kPrintedIdDigits = 10;
   auto revision = parse_simple_revision(text);
   if (revision && revision->kind == Revision::Kind::kTime) {
-    // An ingested log ends in the past, so "1h" and "07:24" are relative to its last line. In a
-    // copy, which may still be updated, that applies only to a range and to a time without a date.
-    const bool lacks_date = text.find(':') <= 2;
+    // A saved history ends in the past, so "1h" and "07:24" are relative to its end.
     const auto head = repository.main_head().and_then(
         [&](const ObjectId& id) { return read_commit(repository, id); });
     std::int64_t head_us = 0;
@@ -128,7 +125,7 @@ Result<Revision> parse_base_revision(const Repository& repository, std::string_v
       head_us = time_reached(repository, newest).value_or(newest.time_us);
     }
     if (head && head->source().has_times() &&
-        (head->source().is_ingested() || (repository.is_copy() && (lacks_date || bounds_range)))) {
+        (head->source().is_ingested() || repository.is_copy())) {
       revision = parse_simple_revision(text, head_us / kSecondUs);
     }
     if (head && revision && revision->from_us > head_us) {
@@ -225,10 +222,9 @@ Result<CommitHead> oldest_commit(const Repository& repository) {
       [&](const ObjectId& head) { return find_oldest(repository, head); });
 }
 
-Result<Revision> parse_revision(const Repository& repository, std::string_view text,
-                                bool bounds_range) {
+Result<Revision> parse_revision(const Repository& repository, std::string_view text) {
   const std::size_t suffix = text.find_first_of("^~", 1);
-  auto base = parse_base_revision(repository, text.substr(0, suffix), bounds_range);
+  auto base = parse_base_revision(repository, text.substr(0, suffix));
   if (!base || suffix == std::string_view::npos) return base;
   const auto steps = parse_ancestry(text.substr(suffix));
   if (!steps) {

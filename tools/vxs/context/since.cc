@@ -10,7 +10,7 @@ namespace vxs::tools {
 Result<Since> parse_since(const reader::Repository& repository, const std::string& text) {
   Since since;
   if (text.empty()) return since;
-  const auto revision = VXS_TRY(reader::parse_revision(repository, text, /*bounds_range=*/true));
+  const auto revision = VXS_TRY(reader::parse_revision(repository, text));
   if (revision.kind == reader::Revision::Kind::kTime) {
     since.time_us = revision.from_us;
   } else if (revision.kind == reader::Revision::Kind::kSeq) {
@@ -29,7 +29,7 @@ Result<void> set_range(const reader::Repository& repository, const std::string& 
   filter.since_us = begin.time_us;
   filter.after_seq = begin.seq;
   if (until.empty()) return {};
-  const auto revision = VXS_TRY(reader::parse_revision(repository, until, /*bounds_range=*/true));
+  const auto revision = VXS_TRY(reader::parse_revision(repository, until));
   if (revision.kind == reader::Revision::Kind::kTime) {
     return reader::select_until(repository, revision.from_us, revision.to_us, filter);
   }

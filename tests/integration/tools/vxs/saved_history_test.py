@@ -1,10 +1,11 @@
 """Tests the notes, errors and hints that a user of saved histories sees."""
 
+import datetime
 import pathlib
 import tempfile
 import unittest
 
-from programs import ENVIRONMENT, Daemon, import_recording, run, run_vxs, wait_until
+from programs import ENVIRONMENT, Daemon, import_recording, json_lines, run, run_vxs, wait_until
 
 LATER = "2099-01-01"
 END_NOTE = "note: the history ends at "
@@ -31,6 +32,17 @@ class SavedHistoryTest(unittest.TestCase):
                 with self.subTest(command=command, revision=revision):
                     errors = self.vxs(command.replace("T", revision)).stderr
                     self.assertEqual(errors.count(END_NOTE), count, errors)
+
+    def test_every_query_counts_an_age_from_the_end(self):
+        [last] = json_lines(self.vxs("--json log -n 1"))
+        moment = int(datetime.datetime.fromisoformat(last["time"]).timestamp()) - 10
+        for command in ("diff T now", "log --since T", "log T", "show T", "ls --at T /local/domain", "why web1 --at T",
+                        "vms --at T", "blame --at T /vm", "watches --at T", "read web1@T:name"):
+            with self.subTest(command):
+                by_age, by_time = (self.vxs("--json " + command.replace("T", text)) for text in ("10s", f"@{moment}"))
+                self.assertTrue(by_age.stdout, by_age.stderr)
+                self.assertEqual(by_age.stdout, by_time.stdout)
+                self.assertNotIn(END_NOTE, by_age.stderr)
 
     def test_a_quiet_host_gets_the_note_only_after_its_daemon_stops(self):
         daemon = self.enterContext(Daemon(self.directory))
