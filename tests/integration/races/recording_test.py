@@ -104,6 +104,13 @@ class RecordingTest(HistoryTest):
         import_recording(faster, self.repository)
         self.assertIn("suspected race: under 1 ms after #444", self.screen("log", "--races"))
 
+    def test_the_log_of_a_whole_vm_omits_only_the_watches(self):
+        everything = self.vxs("log", "--graph", "web2")
+        listed = re.findall(r"(?m)^#(\d+)", self.screen("log", "--oneline", "web2"))
+        self.assertEqual(list(map(int, listed)), seqs(each for each in everything if each["schema"] == "commit/v1"))
+        for arguments in ("web2 --graph", "web2 --op watch", "web2 --by xl", "web2 vif0", "web2 /", "web2:device"):
+            self.assertIn(" watch /", self.screen("log", "--oneline", *arguments.split()), arguments)
+
     def test_printed_names_are_accepted_as_input(self):
         log = self.vxs("log", "--graph")
         self.check_authors_are_accepted(log)

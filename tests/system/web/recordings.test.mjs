@@ -248,6 +248,14 @@ testRecording(
   },
 );
 
+testRecording('the log of a VM has watches only on request', basic, async ({ page, see, show }) => {
+  await show('log?vm=vm02');
+  await see('.log .change', 'hotplug-error');
+  assert.equal(await page.locator('.log .change', { hasText: 'unwatch' }).count(), 0);
+  await (await see('.filters a', 'Show watches')).click();
+  await see('.log .change', 'unwatch');
+});
+
 testRecording('axe-core finds nothing in the views', basic, async ({ page, see, show }) => {
   const views = {
     timeline: ['.lane.device', '#vm-problems'],

@@ -25,6 +25,9 @@ LogQuery make_log_query(const Selection& selection, const LogOptions& options, b
   if (!options.failed && !options.overwrites && !options.transactions && !options.races &&
       (is_full || selection.is_watches_only()))
     query = selection.full_query(noun);
+  // The routine watches of a whole VM would bury its changes.
+  if (selection.has_only_vms() && !options.style.graph && !query.only_watches)
+    query.matches_watch = nullptr;
   query.only_races = options.races;
   if (options.overwrites && !options.selection.by.empty())
     query.no_matches += "; --by selects only the client that overwrote";
@@ -63,7 +66,8 @@ Command log_command() {
       "log",
       "List changes and transactions, newest first\n\n"
       "With a PATH, VM or --by, also lists failed transactions and watches, including those on an "
-      "ancestor of PATH. 'vxs log /' lists everything. With --json, this requires --graph.\n\n"
+      "ancestor of PATH. 'vxs log /' lists everything. With --json, this requires --graph, as do "
+      "the watches of a whole VM.\n\n"
       "A terminal gets a compact format. In a pipe or file, the columns are the sequence number, "
       "full time, commit ID and subject.\n\n"
       "A guest's write that changes nothing is recorded only in a transaction or below device/, "

@@ -117,9 +117,8 @@ class Selection::Matcher {
     author_ = VXS_TRY(AuthorFilter::resolve(repository_, options.by));
     nodes = VXS_TRY(NodeFilter::resolve(repository_, operands));
     nodes.restrict_to_lifetime(filter);
-    const auto has_device = [](const Operands::Vm& vm) { return !vm.device.empty(); };
     if (options.with_reads && !nodes.selects_all() && op_ == Op::kNone && value_.empty() &&
-        (!operands.paths.empty() || std::ranges::any_of(operands.vms, has_device)))
+        has_path_or_device())
       read_budget_ = operands.since.empty() ? kMaxSearchedForReads : UINT64_MAX;
     add_key_filters();
     return {};
@@ -151,6 +150,10 @@ class Selection::Matcher {
 
   [[nodiscard]] bool has_subject() const noexcept {
     return !operands.vms.empty() || !operands.paths.empty() || !author_.selects_all();
+  }
+
+  [[nodiscard]] bool has_only_vms() const noexcept {
+    return !operands.vms.empty() && !has_path_or_device() && author_.selects_all();
   }
 
   [[nodiscard]] Result<std::vector<std::string>> notes(const reader::LogFilter& searched,
@@ -185,6 +188,11 @@ class Selection::Matcher {
 
  private:
   using ChangePredicate = std::function<bool(const reader::NodeChange&)>;
+
+  [[nodiscard]] bool has_path_or_device() const noexcept {
+    const auto has_device = [](const Operands::Vm& vm) { return !vm.device.empty(); };
+    return !operands.paths.empty() || std::ranges::any_of(operands.vms, has_device);
+  }
 
   [[nodiscard]] bool filters_changes() const noexcept {
     return !nodes.selects_all() || op_ != Op::kNone || !value_.empty();
@@ -383,6 +391,8 @@ bool Selection::contains(std::string_view path, Seq seq) const {
 bool Selection::is_range_only() const noexcept { return matcher_->is_range_only(); }
 
 bool Selection::has_subject() const noexcept { return matcher_->has_subject(); }
+
+bool Selection::has_only_vms() const noexcept { return matcher_->has_only_vms(); }
 
 bool Selection::is_watches_only() const noexcept {
   return matcher_->selects_watch_start.has_value();

@@ -37,6 +37,8 @@ class Selection {
   [[nodiscard]] bool is_range_only() const noexcept;
   /// Whether the user gave a path, VM or client.
   [[nodiscard]] bool has_subject() const noexcept;
+  /// Whether the user gave VMs, but no device, path or client.
+  [[nodiscard]] bool has_only_vms() const noexcept;
   /// Whether --op selects watches, so that no commit matches.
   [[nodiscard]] bool is_watches_only() const noexcept;
   /// Whether the user gave the start of the range.

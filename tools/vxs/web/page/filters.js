@@ -35,9 +35,10 @@ export const filterOf = (route, names) =>
     [...names, 'since', 'until'].map((name) => [name, parseField(name, route.fields[name])]),
   );
 
-export function Filters({ route, names, children }) {
+export function Filters({ route, names, hidesWatches = false, children }) {
   const filter = filterOf(route, names);
   const { path, ...options } = filter;
+  const isFiltered = names.some((name) => filter[name]);
   const submit = (event) => {
     event.preventDefault();
     navigate(
@@ -75,13 +76,10 @@ export function Filters({ route, names, children }) {
         `
       }
       <button>Apply</button>
-      ${
-        names.some((name) => filter[name])
-          ? html`<a href=${routeUrl(route.view)}>Clear</a>`
-          : html`<a href=${urlWith({ path: '/' })}>Show watches</a>`
-      }
+      ${isFiltered && html`<a href=${routeUrl(route.view)}>Clear</a>`}
+      ${(!isFiltered || hidesWatches) && html`<a href=${urlWith({ path: '/' })}>Show watches</a>`}
       ${children}
-      <${Command} name="log" options=${{ graph: true, ...options }} operands=${[path]} />
+      <${Command} name="log" options=${{ graph: !hidesWatches, ...options }} operands=${[path]} />
     </form>
   `;
 }

@@ -5,13 +5,14 @@ import { filterOf, Filters } from './filters.js';
 import { layOutGraph } from './graph.js';
 import { Histogram } from './histogram.js';
 import { html, useEffect, useMemo, useRef, useState } from './preact.js';
+import { isWatch } from './races.js';
 import { navigate, urlWith } from './route.js';
 import { zoneName } from './time.js';
 import { Expired, Placeholder } from './widgets.js';
 
 const pageSize = 200;
 
-function Changes({ filter, isCollapsed, route }) {
+function Changes({ filter, isCollapsed, hidesWatches, route }) {
   const [limit, setLimit] = useState(pageSize);
   const [{ around, until }, setWindow] = useState({});
   const { rows, expired, error, isComplete } = useQuery('log', {
@@ -20,10 +21,10 @@ function Changes({ filter, isCollapsed, route }) {
     graph: 1,
     limit,
   });
-  const groups = useMemo(
-    () => (isCollapsed ? groupRepeats(rows, Boolean(filter.vm)) : rows.map((row) => [row])),
-    [rows, isCollapsed],
-  );
+  const groups = useMemo(() => {
+    const shown = hidesWatches ? rows.filter((row) => !isWatch(row)) : rows;
+    return isCollapsed ? groupRepeats(shown, Boolean(filter.vm)) : shown.map((row) => [row]);
+  }, [rows, isCollapsed, hidesWatches]);
   const graph = useMemo(() => layOutGraph(groups.map(([row]) => row)), [groups]);
   const hasMore = isComplete && rows.length >= limit;
   // Look past a flood of repeats, within bounds, until there is a screenful of rows.
@@ -46,7 +47,7 @@ function Changes({ filter, isCollapsed, route }) {
         Show the newest changes
       </button>
     `;
-  if (rows.length === 0)
+  if (groups.length === 0 && !hasMore)
     return html`
       ${newest}
       <${Placeholder} error=${error} isComplete=${isComplete}
@@ -78,10 +79,12 @@ export function Log({ route }) {
   // These filters can hide another client's write between two repeats.
   const canCollapse = !(filter.by || filter.value || filter.op);
   const isCollapsed = canCollapse && !route.fields.repeats;
+  // As in `vxs log VM`. The query needs `graph` for failed attempts, and so returns watches too.
+  const hidesWatches = Boolean(filter.vm) && !(filter.path || filter.by || filter.op);
   return html`
     <div class="view log">
       <h2 class="visually-hidden">Log</h2>
-      <${Filters} route=${route} names=${names}>
+      <${Filters} route=${route} names=${names} hidesWatches=${hidesWatches}>
         <label class="check">
           <input type="checkbox" checked=${isCollapsed} disabled=${!canCollapse}
             onChange=${() => navigate(urlWith({ repeats: isCollapsed ? 'all' : '' }))} />
@@ -90,7 +93,7 @@ export function Log({ route }) {
       <//>
       <${Histogram} route=${route} />
       <${Changes} key=${JSON.stringify(filter)} filter=${filter} isCollapsed=${isCollapsed}
-        route=${route} />
+        hidesWatches=${hidesWatches} route=${route} />
     </div>
   `;
 }
