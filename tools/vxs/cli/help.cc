@@ -42,17 +42,20 @@ constexpr std::array<std::pair<const char*, const char*>, 4> kPlaceholders{{
 
 /// Words that are not commands, and the commands that serve their purpose. `xl list` and
 /// `docker ps` list VMs.
-constexpr std::array<std::pair<std::string_view, std::string_view>, 11> kEquivalents{{
+constexpr std::array<std::pair<std::string_view, std::string_view>, 14> kEquivalents{{
     {"activity", "'top time'"},
     {"at", "'ls --at REV' or 'read --at REV'"},
     {"conflicts", "'log --failed' or 'top conflicts'"},
     {"get", "'read'"},
+    {"grep", "'log --grep'"},
     {"list", "'vms'"},
     {"names", "'vms --names'"},
     {"ps", "'vms'"},
+    {"races", "'log --races'"},
     {"retention", "'status --history'"},
     {"revert", "'restore'"},
     {"rm", "the program 'xenstore-rm'"},
+    {"search", "'log --grep'"},
     {"write", "the program 'xenstore-write'"},
 }};
 

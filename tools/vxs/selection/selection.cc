@@ -422,7 +422,7 @@ std::string Selection::describe_empty(std::string_view noun) const {
   if (matcher_->is_reversed) return text + "; the range ends before it starts";
   for (const std::string& path : operands.paths) {
     if (path.find_first_of("/:@") == std::string::npos)
-      text += ", and no VM or pin is named '" + path + "'";
+      text += ", and no VM or pin is named '" + path + "' (to search for text, use 'log --grep')";
   }
   if (operands.vms.empty()) return text;
   const Operands::Vm& last = operands.vms.back();

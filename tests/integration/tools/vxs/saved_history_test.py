@@ -88,6 +88,8 @@ class SavedHistoryTest(unittest.TestCase):
         self.assertNotIn("did you mean", self.vxs("top /absent").stderr)
         self.assertNotIn("did you mean", self.vxs("log --stat").stderr)
         for command, advice in (("get", "'read'"), ("write", "'xenstore-write'"), ("revert", "'restore'"),
+                                ("grep xenbr7", "'log --grep'"), ("log xenbr7", "'log --grep'"),
+                                ("races", "'log --races'"),
                                 ("why #184", "'vxs -R races.git show 184'")):
             self.assertIn(advice, self.vxs(command).stderr)
 
