@@ -396,7 +396,7 @@ std::string format_assignments(const std::vector<Assignment>& assignments) {
 class CommandLine {
  public:
   CommandLine(int argc, const char* const* argv) : argc_(argc), argv_(argv) {
-    app_->set_help_flag("-H,--help", "Print this help and exit");
+    app_->set_help_flag("-h,-H,--help", "Print this help and exit");
     app_->footer("See vxenstored(8) and vxenstored.toml(5) for details.");
     app_->set_version_flag("--version", std::string(kProgram) + " " + std::string(vxs::version()),
                            "Print the version and exit");
@@ -415,7 +415,7 @@ class CommandLine {
       // and executes it if that succeeds. Reject invalid options even with --help, or this binary
       // could be executed without being able to load oxenstored's state.
       const auto is_help_flag = [](std::string_view argument) {
-        return argument == "-H" || argument == "--help";
+        return argument == "-h" || argument == "-H" || argument == "--help";
       };
       std::vector<const char*> other_arguments;
       std::remove_copy_if(argv_, argv_ + argc_, std::back_inserter(other_arguments), is_help_flag);

@@ -292,7 +292,7 @@ TEST_F(Options, DurationsNeedUnitExceptInCXenstoredOption) {
 }
 
 TEST_F(Options, HelpAndVersionExitSuccessfully) {
-  for (const char* option : {"-H", "--help"}) {
+  for (const char* option : {"-h", "-H", "--help"}) {
     const auto help = parse({option});
     ASSERT_FALSE(help.has_value());
     EXPECT_EQ(help.error().exit_code, 0);
@@ -306,7 +306,8 @@ TEST_F(Options, HelpAndVersionExitSuccessfully) {
 
 TEST_F(Options, ParserErrorsAreReworded) {
   EXPECT_THAT(parse_error({"--log-level"}), HasSubstr("option --log-level requires a value"));
-  EXPECT_THAT(parse_error({"-h"}), HasSubstr("unknown option '-h'"));
+  EXPECT_THAT(parse_error({"-z"}), HasSubstr("unknown option '-z'"));
+  EXPECT_THAT(parse_error({"-z", "-h"}), HasSubstr("unknown option '-z'"));
   EXPECT_THAT(parse_error({"c.toml"}), HasSubstr("did you mean '--config c.toml'?"));
   EXPECT_THAT(parse_error({"--config", write_file("on-reboot = reset\n")}),
               HasSubstr("a string in quotes\nSee vxenstored.toml(5)."));
