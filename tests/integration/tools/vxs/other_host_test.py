@@ -73,7 +73,8 @@ class OtherHostTest(unittest.TestCase):
         wrapper = self.host.dir / "vxs"
         wrapper.write_text(f'#!/bin/sh\nexec "{VXS}" --config "{self.config}" "$@"\n')
         wrapper.chmod(0o755)
-        for words, expected in (("--host h", "hvm\n"), ("--host hvm bla", "blame\n"), ("--host hvm why l", "")):
+        for words, expected in (("--host h", "hvm\n"), ("--host hvm bla", "blame\n"), ("--host hvm why l", ""),
+                                ("--host hvm why vm86", "vm86\n")):
             result = run("bash", SOURCE / "tools/vxs/completion/vxs", "vxs", *words.split(),
                          env=self.host.environment | {"PATH": f"{self.host.dir}:/usr/bin:/bin"})
             self.assertEqual(result.stdout, expected)

@@ -5,7 +5,7 @@ import pathlib
 import tempfile
 import unittest
 
-from programs import ENVIRONMENT, Daemon, import_recording, json_lines, run, run_vxs, wait_until
+from programs import ENVIRONMENT, SOURCE, VXS, Daemon, import_recording, json_lines, run, run_vxs, wait_until
 
 LATER = "2099-01-01"
 END_NOTE = "note: the history ends at "
@@ -51,6 +51,18 @@ class SavedHistoryTest(unittest.TestCase):
             self.assertEqual(self.vxs(f"why --since {LATER}", repository).stderr, "")
         daemon.stop()
         self.assertEqual(self.vxs(f"why --since {LATER}", None).stderr.count(END_NOTE), 1)
+
+    def test_completion_offers_the_past_vms_of_the_selected_history(self):
+        daemon = self.enterContext(Daemon(self.directory))
+        environment = daemon.environment | {"PATH": f"{VXS.parent}:/usr/bin:/bin", "HOME": self.directory}
+        run("xenstore-write", "/local/domain/5/name", "db-alive", "/local/domain/6/name", "db-failed", env=environment)
+        run("xenstore-rm", "/local/domain/6", env=environment)
+        wait_until(lambda: not self.vxs("log", None).stderr, "the history is current")
+        for words, expected in (("why", ["db-alive", "db-failed"]), ("quota", ["db-alive"]), ("-R absent why", []),
+                                ("-R ~/races.git why", ["db1"]), ("log --repository = races.git --vm", ["db1"])):
+            result = run("bash", SOURCE / "tools/vxs/completion/vxs", "vxs", *words.split(), "db",
+                         env=environment, cwd=self.directory)
+            self.assertCountEqual(result.stdout.split(), expected, words)
 
     def test_other_git_repositories_are_rejected(self):
         for branch in "main", "master":
