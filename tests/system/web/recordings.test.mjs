@@ -256,6 +256,21 @@ testRecording('the log of a VM has watches only on request', basic, async ({ pag
   await see('.log .change', 'unwatch');
 });
 
+testRecording(
+  'Compare and Tree start with content, although the last entry is a refusal',
+  'vxenstored/sample.fast-export',
+  async ({ see, show }) => {
+    await show('compare');
+    await see('.compare .nodes li', 'mtu');
+    await show('compare?to=445'); // This change wrote the same value.
+    await see('.compare .nodes li', 'jobs');
+    await show('compare?from=-1m');
+    await see('.compare .nodes li', 'ready');
+    await show('tree');
+    await see('.node .tag', 'Domain-0');
+  },
+);
+
 testRecording('axe-core finds nothing in the views', basic, async ({ page, see, show }) => {
   const views = {
     timeline: ['.lane.device', '#vm-problems'],

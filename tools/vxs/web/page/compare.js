@@ -1,18 +1,40 @@
 // The Compare view: the differences between the trees at two revisions, as in `vxs diff`. The
-// revisions default to the ends of the time range.
+// revisions default to the ends of the time range or, if it has no start, to its last change.
 import { NodeChanges } from './changes.js';
 import { useQuery } from './client.js';
-import { html } from './preact.js';
+import { html, useState } from './preact.js';
 import { navigate, routeUrl } from './route.js';
-import { Command, formatCount, Placeholder } from './widgets.js';
+import { Command, formatCount, Placeholder, useMessage } from './widgets.js';
 
 const maxRows = 2000;
+const maxSearched = 512;
 const fieldLabels = { from: 'From revision', to: 'To revision', path: 'Only this subtree' };
 
+/// Returns the revision before the last change that altered a node, or '' during the search. The
+/// newest entries are often refusals, domain events or writes of the same value.
+function useRevisionBeforeLastChange(isEnabled, filter) {
+  const [limit, setLimit] = useState(1);
+  const { rows, isComplete } = useQuery(isEnabled ? 'log' : null, { ...filter, patch: 1, limit });
+  const last = rows.find((row) => row.seq > 1 && (row.changes ?? row.paths).length > 0);
+  if (last) return `${last.seq}^`;
+  if (!isComplete) return '';
+  if (rows.length < limit || limit >= maxSearched) return 'HEAD~1';
+  setLimit(8 * limit);
+  return '';
+}
+
 export function Compare({ route: { fields } }) {
-  const defaults = { from: fields.since || 'HEAD~1', to: fields.until || 'now', path: '/' };
-  const { from = defaults.from, to = defaults.to, path } = fields;
-  const { rows, error, note, isComplete } = useQuery('diff', { from, to, path }, { maxRows });
+  const { since, until, to = until || 'now', path } = fields;
+  const lacksStart = !fields.from && !since;
+  const beforeLast = useRevisionBeforeLastChange(lacksStart, { until: fields.to ?? until, path });
+  const defaults = { from: since || beforeLast, to: until || 'now', path: '/' };
+  const from = fields.from || defaults.from;
+  const { rows, error, note, isComplete } = useQuery(
+    from ? 'diff' : null,
+    { from, to, path },
+    { maxRows, keepsRows: lacksStart },
+  );
+  const message = useMessage({ error, note });
   const count = (isMatch) => rows.filter(isMatch).length;
   const added = count((row) => row.op === 'create');
   const removed = count((row) => row.op === 'rm');
@@ -29,7 +51,7 @@ export function Compare({ route: { fields } }) {
   };
   return html`
     <div class="view compare">
-      <form class="filters" key=${JSON.stringify([from, to, path])} onSubmit=${submit}>
+      <form class="filters" key=${JSON.stringify([fields.from, to, path])} onSubmit=${submit}>
         ${Object.entries(fieldLabels).map(
           ([name, label]) => html`
             <label>
@@ -43,12 +65,12 @@ export function Compare({ route: { fields } }) {
         <span class="hint">A sequence number, commit, pin, time (22:35) or age (-5m)</span>
         <${Command} name="diff" operands=${[from, to, path]} />
       </form>
-      ${note && html`<p class="note">${note}</p>`}
+      ${!error && message && html`<p class="note">${message}</p>`}
       ${
         rows.length === 0
           ? html`
               <${Placeholder} error=${error} isComplete=${isComplete}
-                emptyText=${error?.message ?? 'The trees are identical.'} />
+                emptyText=${error ? message : 'The trees are identical.'} />
             `
           : html`
               <p class="totals">

@@ -14,6 +14,7 @@ import {
   Panel,
   Permissions,
   Placeholder,
+  useMessage,
   Value,
 } from './widgets.js';
 import { domainsPath, parseDevicePath } from './xen.js';
@@ -113,6 +114,7 @@ function Children({ path, depth, tree }) {
     { at: tree.at || 'now', path, depth: hasVms ? 2 : 1 },
     { isImmutable: tree.isFixed, keepsRows: true },
   );
+  const message = useMessage({ error });
   const values = new Map(rows.map((row) => [row.path, row.value]));
   const removed = [...tree.changes.values()].filter(
     (change) => change.op === 'rm' && !values.has(change.path),
@@ -129,7 +131,7 @@ function Children({ path, depth, tree }) {
     return html`
       <li class="empty" style=${{ paddingLeft: `${depth * 16}px` }}>
         <${Placeholder} error=${error} isComplete=${isComplete}
-          emptyText=${error?.message ?? 'No child nodes.'} />
+          emptyText=${message || 'No child nodes.'} />
       </li>
     `;
   }
@@ -253,8 +255,9 @@ export function Tree({ route }) {
     () => new Set(diff.rows.flatMap((row) => ancestorsOf(row.path))),
     [diff.rows],
   );
+  const initiallyOpen = path || at ? [] : [...ancestorsOf(domainsPath), domainsPath];
   // Whether the user opened or closed a directory.
-  const [toggled, setToggled] = useState(new Map());
+  const [toggled, setToggled] = useState(new Map(initiallyOpen.map((item) => [item, true])));
   useEffect(() => {
     if (path)
       setToggled(
