@@ -271,6 +271,16 @@ testRecording(
   },
 );
 
+testRecording('a search omits the sections without matches', basic, async ({ page, see, show }) => {
+  await show('search?q=xenbr7');
+  await see('.search h2', 'Values containing this text');
+  await page.waitForFunction(() => !document.querySelector('.search .placeholder'));
+  assert.equal(await page.locator('.search section').count(), 1);
+  await show('search?q=absent');
+  await see('.search .placeholder', 'No matches');
+  assert.equal(await page.locator('.search > *').count(), 1);
+});
+
 testRecording('axe-core finds nothing in the views', basic, async ({ page, see, show }) => {
   const views = {
     timeline: ['.lane.device', '#vm-problems'],

@@ -9,43 +9,48 @@ import { Expired, Placeholder } from './widgets.js';
 
 const maxNames = 10;
 
-function ChangeResults({ title, query, route }) {
-  const { since, until } = route.fields;
-  const { rows, expired, error, isComplete } = useQuery('log', {
-    since,
-    until,
-    ...query,
-    limit: 10,
-  });
-  return html`
-    <section>
-      <h2>${title} ${rows.length > 0 && html`<a href=${routeUrl('log', query)}>Show all</a>`}</h2>
-      ${
-        rows.length === 0 &&
-        html`
-          <${Placeholder} error=${error?.status === 400 ? null : error} isComplete=${isComplete}
-            emptyText="No matches." />
-        `
-      }
-      <${ChangeList} rows=${rows} route=${route} />
-      <${Expired} ranges=${expired} />
-    </section>
-  `;
+/// Returns up to three searches of the log for `text`, each as {title, query}.
+function searchesFor(text) {
+  if (/^#\d+$/.test(text)) {
+    const query = { graph: 1, since: '', until: text.slice(1) };
+    return [{ title: `Changes up to ${text}`, query }];
+  }
+  const values = { title: 'Values containing this text', query: { value: text } };
+  if (text.startsWith('/') || text.includes(':'))
+    return [{ title: 'Changes at or below this path', query: { path: text, graph: 1 } }, values];
+  const authors = { title: 'Changes by this VM or command', query: { by: text, graph: 1 } };
+  const nodes = text.includes('/')
+    ? { title: 'Changes to paths containing these components', query: { path: `/**/${text}/**` } }
+    : { title: 'Nodes created with this name', query: { path: `/**/${text}`, op: 'create' } };
+  return [authors, nodes, values];
 }
 
-/// Opens the commit whose ID starts with `id`, if there is one.
-function CommitResult({ id, route }) {
-  const { rows } = useQuery('show', { commit: id }, { isImmutable: true });
+/// Adds the result of useQuery() to `search`, which may be undefined.
+function useSearch(search, { fields: { since, until } }) {
+  const result = useQuery(search ? 'log' : null, { since, until, ...search?.query, limit: 10 });
+  return search && { ...search, ...result };
+}
+
+const ChangeResults = ({ title, query, rows, route }) =>
+  rows.length > 0 &&
+  html`
+    <section>
+      <h2>${title} ${query && html`<a href=${routeUrl('log', query)}>Show all</a>`}</h2>
+      <${ChangeList} rows=${rows} route=${route} />
+    </section>
+  `;
+
+/// Like useSearch(), for the commit whose ID starts with `id`. Also opens that commit.
+function useCommitSearch(id, route) {
+  const isId = /^[\da-f]{7,40}$/.test(id);
+  const result = useQuery(isId ? 'show' : null, { commit: id }, { isImmutable: true });
   // A number may also have been read as a sequence number.
-  const matches = rows.filter((row) => row.commit?.startsWith(id));
-  const change = matches[0] && revisionOf(matches[0]);
+  const rows = result.rows.filter((row) => row.commit?.startsWith(id));
+  const change = rows[0] && revisionOf(rows[0]);
   useEffect(() => {
     if (change && !route.fields.change) location.replace(urlWith({ change }));
   }, [change]);
-  return (
-    change &&
-    html`<section><h2>Commit</h2><${ChangeList} rows=${matches} route=${route} /></section>`
-  );
+  return isId && { ...result, title: 'Commit', rows };
 }
 
 const cards = (rows) =>
@@ -53,92 +58,65 @@ const cards = (rows) =>
 const NewestInstance = ({ vm }) =>
   cards(useQuery('vms', { vm, limit: 1 }, { isImmutable: true }).rows);
 
-/// Lists every instance of the VM that `text` identifies, and the newest instance of each VM whose
-/// name contains it.
-function VmResults({ text }) {
-  const exact = useQuery('vms', { vm: text, limit: 20 });
-  const { names, isComplete } = useMatchingNames(text, maxNames + 1);
+/// Finds every instance of the VM that `text` identifies, and the `names` that contain `text`.
+function useVmSearch(text) {
+  const mayBeVm = !text.startsWith('/') && !/^#\d+$/.test(text);
+  const exact = useQuery(mayBeVm ? 'vms' : null, { vm: text, limit: 20 });
+  const { names, isComplete } = useMatchingNames(text, maxNames + 1, mayBeVm);
+  return mayBeVm && { ...exact, names, isComplete: isComplete && exact.isComplete };
+}
+
+const VmResults = ({ text, rows, names }) => html`
+  <section>
+    <h2>VMs</h2>
+    ${cards(rows)}
+    ${names
+      .slice(0, maxNames)
+      .filter((name) => name !== text)
+      .map((name) => html`<${NewestInstance} key=${name} vm=${name} />`)}
+    ${
+      names.length > maxNames &&
+      html`<p class="placeholder">More VMs match. Enter more of the name.</p>`
+    }
+  </section>
+`;
+
+/// Shows the sections that have matches, followed by the state and the limits of all the searches.
+function Results({ text, route }) {
+  const [first, second, third] = searchesFor(text);
+  const vms = useVmSearch(text);
+  const changes = [
+    useCommitSearch(text.toLowerCase(), route),
+    useSearch(first, route),
+    useSearch(second, route),
+    useSearch(third, route),
+  ].filter(Boolean);
+  const all = vms ? [vms, ...changes] : changes;
+  const hasVms = vms && vms.rows.length + vms.names.length > 0;
+  const isEmpty = !hasVms && changes.every(({ rows }) => rows.length === 0);
+  const isComplete = all.every((result) => result.isComplete);
+  // The text need not be valid for every search (400).
+  const failure = all.find(({ error }) => error && ![400, 404].includes(error.status))?.error;
+  const error = failure ?? (isComplete ? changes.at(-1).error : null);
   return html`
-    <section>
-      <h2>VMs</h2>
-      ${
-        exact.rows.length + names.length === 0 &&
-        html`
-          <${Placeholder} error=${exact.error} isComplete=${isComplete && exact.isComplete}
-            emptyText="No matches." />
-        `
-      }
-      ${cards(exact.rows)}
-      ${names
-        .slice(0, maxNames)
-        .filter((name) => name !== text)
-        .map((name) => html`<${NewestInstance} key=${name} vm=${name} />`)}
-      ${
-        names.length > maxNames &&
-        html`<p class="placeholder">More VMs match. Enter more of the name.</p>`
-      }
-    </section>
+    ${hasVms && html`<${VmResults} text=${text} ...${vms} />`}
+    ${changes.map((result) => html`<${ChangeResults} ...${result} route=${route} />`)}
+    ${
+      (failure || isEmpty || !isComplete) &&
+      html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No matches." />`
+    }
+    <${Expired} ranges=${all.flatMap(({ expired }) => expired)} />
   `;
 }
 
 export function Search({ route }) {
-  const text = route.fields.q ?? '';
-  if (text === '')
-    return html`
-      <div class="view search">
-        <p class="placeholder">
-          Search for a VM, path, node name, command, process ID, value, change (#86) or commit ID.
-        </p>
-      </div>
-    `;
-  if (/^#\d+$/.test(text)) {
-    return html`
-      <div class="view search">
-        <${ChangeResults} title=${`Changes up to ${text}`}
-          query=${{ graph: 1, since: '', until: text.slice(1) }} route=${route} />
-      </div>
-    `;
-  }
-  const isPath = text.startsWith('/') || text.includes(':');
+  const text = route.fields.q;
+  if (text) return html`<div class="view search"><${Results} text=${text} route=${route} /></div>`;
   return html`
     <div class="view search">
-      ${
-        /^[\da-f]{7,40}$/i.test(text) &&
-        html`<${CommitResult} id=${text.toLowerCase()} route=${route} />`
-      }
-      ${
-        isPath &&
-        html`
-          <${ChangeResults} title="Changes at or below this path" query=${{ path: text, graph: 1 }}
-            route=${route} />
-        `
-      }
-      ${!text.startsWith('/') && html`<${VmResults} text=${text} />`}
-      ${
-        !isPath &&
-        html`
-          <${ChangeResults} title="Changes by this VM or command" query=${{ by: text, graph: 1 }}
-            route=${route} />
-        `
-      }
-      ${
-        !isPath &&
-        !text.includes('/') &&
-        html`
-          <${ChangeResults} title="Nodes created with this name"
-            query=${{ path: `/**/${text}`, op: 'create' }} route=${route} />
-        `
-      }
-      ${
-        !isPath &&
-        text.includes('/') &&
-        html`
-          <${ChangeResults} title="Changes to paths containing these components"
-            query=${{ path: `/**/${text}/**` }} route=${route} />
-        `
-      }
-      <${ChangeResults} title="Values containing this text" query=${{ value: text }}
-        route=${route} />
+      <p class="placeholder">
+        Search for a VM, path, node name, command, process ID, value, change (#86) or commit ID.
+      </p>
     </div>
   `;
 }
