@@ -1,4 +1,4 @@
-"""Runs tools/check on a simulated machine without packages. apt, CMake and ctest are fakes."""
+"""Runs tools/check and the demos on a simulated machine without packages. apt, CMake and ctest are fakes."""
 
 import pathlib
 import shutil
@@ -8,6 +8,7 @@ import tempfile
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+SCRIPTS = ("tools/check", "tools/quickstart", "tools/pool-demo")
 FAKES = {
     "bin/apt-get": """case "$*" in *$UNAVAILABLE*) exit 100 ;; esac
                       echo "apt-get $*"; echo "$*" >>"$PATH/../apt"
@@ -18,6 +19,7 @@ FAKES = {
     "bin/cmake": 'echo "[ 50%] Building"; echo "compiler output"; [ "$1" != --build ] || eval "$COMPILER"',
     "bin/ctest": "[ ! -e has-grpc ] || echo pool_failover",
     "bin/id": "echo 0",
+    "bin/uname": "echo Linux",
     "tools/dev/promtool": "",
     "tools/dev/run-ctest": 'echo "ctest quick=$VXS_QUICK $*"; exit $CTEST_STATUS',
 }
@@ -28,7 +30,7 @@ class CheckSetup(unittest.TestCase):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(dir="/var/tmp")))
         for name, script in FAKES.items():
             self.add(name, script)
-        for name in ("tools/check", "tools/dev/build.sh", "tools/dev/packages.sh"):
+        for name in (*SCRIPTS, "tools/dev/build.sh", "tools/dev/packages.sh"):
             shutil.copy(ROOT / name, self.root / name)
         with open(self.root / "tools/dev/build.sh", "a") as script:
             script.write("require_programs() { :; }; job_memory=64")
@@ -49,6 +51,11 @@ class CheckSetup(unittest.TestCase):
                                 capture_output=True, text=True)
         self.assertEqual(result.returncode, status, result.stderr)
         return result.stdout
+
+    def errors_of(self, *command):
+        result = subprocess.run(command, env={"PATH": self.root / "bin"}, cwd=self.root, capture_output=True, text=True)
+        self.assertEqual((result.returncode, result.stdout), (1, ""), result.stderr)
+        return result.stderr
 
     def installed(self):
         commands = [line.split() for line in (self.root / "apt").read_text().splitlines()]
@@ -78,6 +85,11 @@ class CheckSetup(unittest.TestCase):
     def test_strict_build_limits_the_memory(self):
         self.check("--strict")
         self.assertIn("limit is 64 MiB", self.check("--strict", compiler="python3 -c '[1] * 10**7'", status=1))
+
+    def test_other_systems_are_sent_to_the_container(self):
+        self.add("bin/uname", "echo Darwin")
+        for script in SCRIPTS:
+            self.assertRegex(self.errors_of(script), r"^\S+ Linux is required\nhint: .*container.md\n$")
 
     def test_existing_etcd_is_used(self):
         self.add("bin/etcd")

@@ -2,6 +2,13 @@
 # scripts.
 # shellcheck shell=bash disable=SC2034
 
+# This comes first, because the Bash of macOS is too old for the rest.
+if [ "$(uname -s)" != Linux ]; then
+  echo "${0##*/}: Linux is required" >&2
+  echo 'hint: to try vxenstored in a container, see docs/how-to/container.md' >&2
+  exit 1
+fi
+
 # The packages of Xen and the analysis tools have their version in their names.
 if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then
   xen=4.17 clang=16
