@@ -91,6 +91,13 @@ class CheckSetup(unittest.TestCase):
         for script in SCRIPTS:
             self.assertRegex(self.errors_of(script), r"^\S+ Linux is required\nhint: .*container.md\n$")
 
+    def test_pool_demo_names_missing_programs_and_finds_the_unpacked_etcd(self):
+        demo = ("tools/pool-demo", "--built", "build")
+        self.add("build/tools/vxs")
+        self.assertRegex(self.errors_of(*demo), "programs: etcd etcdctl .* vxenstored-replicate fake_vm ")
+        self.check()
+        self.assertNotIn("etcd", self.errors_of(*demo))
+
     def test_existing_etcd_is_used(self):
         self.add("bin/etcd")
         self.add("bin/etcdctl")

@@ -1,7 +1,8 @@
-# Creates a VM on a fake machine, for tools/pool-demo.
+# Creates a VM on a fake machine, for tools/pool-demo. tools/check builds it too.
 vxs_test_program(fake_vm
   SOURCES fake_vm.cc
   LINK vxs_test_support)
+add_dependencies(pool_tests fake_vm)
 
 # The commands in docs/how-to/pool.md, on simulated machines.
 vxs_add_test(pool_guide
