@@ -40,7 +40,7 @@ TEST_F(Manual, OptionsMatchHelp) {
   // In the help text, option names are at the start of a line: "  -F,--pid-file FILE  …". Since
   // version 2.5, CLI11 aligns the long names in a second column.
   std::string names;
-  for (const std::string& column : matches(help, "(?:^|\n) {2,10}((?:-[A-Za-z], *)?-[-A-Za-z]+)"))
+  for (const std::string& column : matches(help, "(?:^|\n) {2,10}((?:-[A-Za-z], *)*-[-A-Za-z]+)"))
     names += column + "\n";
   const auto in_help = matches(names, "(?:^|[, \n])-(-?[A-Za-z][-a-z]*)");
   EXPECT_GT(in_help.size(), 30U);
