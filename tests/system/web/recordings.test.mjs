@@ -265,7 +265,7 @@ testRecording(
     await show('compare?to=445'); // This change wrote the same value.
     await see('.compare .nodes li', 'jobs');
     await show('compare?from=-1m');
-    await see('.compare .nodes li', 'ready');
+    await see('.compare .nodes li', 'xenbr0');
     await show('tree');
     await see('.node .tag', 'Domain-0');
   },

@@ -78,7 +78,9 @@ TEST_F(AtTest, AcceptsEveryKindOfRevision) {
   EXPECT_EQ(value("@1700000040"), "\n");
   EXPECT_EQ(value(history_.domain.hex().substr(0, 10)), "\n");
   EXPECT_EQ(value(history_.branch.hex()), "merged\n");
-  EXPECT_EQ(value("-5m"), "merged\n");  // A relative time must not be parsed as an option.
+  // An age counts from the end of this saved history, and must not be parsed as an option.
+  EXPECT_EQ(value("-5s"), "merged\n");
+  EXPECT_EQ(value("-65s"), "\n");
 }
 
 TEST_F(AtTest, SeqWithoutCommitResolvesToPrecedingState) {
