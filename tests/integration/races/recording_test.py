@@ -19,6 +19,9 @@ KNOWN_RACES = [
     ("vxenstored/races", "overwrite", "/local/domain/3/cpu/1/availability"),
     ("vxenstored/sample", "overwrite", "/local/domain/8/cpu/1/availability"),
     ("vxenstored/sample", "suspicion", "/tool/jobs"),
+    # Planted twice: xl reuses a domid while the daemon cleans up after its previous domain.
+    ("recordings/foreign-guests", "overwrite", "/local/domain/500"),
+    ("recordings/foreign-guests", "overwrite", "/local/domain/500"),
     # A script's error brings back the directory that xenopsd has removed.
     ("vxenstored/xenopsd", "recreated", "/local/domain/0/backend/vif/7"),
 ]
@@ -86,7 +89,7 @@ class RecordingTest(HistoryTest):
 
     def test_the_recordings_have_only_planted_or_real_races(self):
         found = []
-        for path in sorted(RECORDINGS.glob("*/*.xz")):
+        for path in sorted([*RECORDINGS.glob("*.xz"), *RECORDINGS.glob("*/*.xz")]):
             self.repository = self.directory / f"{path.parent.name}-{path.stem}.git"
             import_recording(path, self.repository)
             name = f"{path.parent.name}/{path.name.partition('.')[0]}"
