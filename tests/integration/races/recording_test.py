@@ -100,9 +100,9 @@ class RecordingTest(HistoryTest):
         self.assertCountEqual(found, KNOWN_RACES)
 
     def test_a_race_within_a_millisecond_has_a_readable_interval(self):
-        stream = lzma.decompress((RECORDINGS / "vxenstored/sample.fast-export.xz").read_bytes())
-        faster = self.directory / "faster.fast-export.xz"
-        faster.write_bytes(lzma.compress(stream.replace(b"07:22:59.992", b"07:22:59.989"), preset=0))
+        original, faster = RECORDINGS / "vxenstored/sample.fast-export.xz", self.directory / "faster.fast-export.xz"
+        with lzma.open(original) as source, lzma.open(faster, "w", preset=0) as copy:
+            copy.write(source.read().replace(b"07:22:59.992", b"07:22:59.989"))
         self.repository = self.directory / "faster.git"
         import_recording(faster, self.repository)
         self.assertIn("suspected race: under 1 ms after #444", self.screen("log", "--races"))
