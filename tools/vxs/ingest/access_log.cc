@@ -69,17 +69,19 @@ std::optional<Message> parse_message(std::string_view text) {
 
 bool is_message(std::string_view text) { return parse_message(text).has_value(); }
 
-/// Parses "A17", "D5.3" or "r(3):D5.4".
+/// Parses "A17", "D5.3" or "r(3):D5.4", and the same with the names of xapi's oxenstored.
 bool consume_client(std::string_view& text, AccessRecord& record) {
   if (consume_prefix(text, "r(")) {
     record.replayed = consume_integer<TxId>(text).value_or(0);
     if (record.replayed == 0 || !consume_prefix(text, "):")) return false;
   }
-  if (consume_prefix(text, "A")) {
+  const bool is_xapi_socket = consume_prefix(text, "DOM0 (ANON CONN #");
+  if (is_xapi_socket || consume_prefix(text, "A")) {
     record.client.socket = consume_integer<std::uint32_t>(text).value_or(0);
-    if (record.client.socket == 0) return false;
+    if (record.client.socket == 0 || (is_xapi_socket && !consume_prefix(text, ")"))) return false;
   } else {
-    const auto domid = consume_prefix(text, "D") ? consume_integer<DomId>(text) : std::nullopt;
+    if (!consume_prefix(text, "DOM") && !consume_prefix(text, "D")) return false;
+    const auto domid = consume_integer<DomId>(text);
     if (!domid || *domid >= kDomIdFirstReserved) return false;
     record.client.domid = *domid;
   }
@@ -261,8 +263,8 @@ class AccessLogParser {
       if (context_.clock.last_us() != 0) push(Kind::kWatchesLost, {});
     } else if (reports_lost_messages(message.body)) {
       queue_.push_gap(line_, "the system log dropped messages");
-    } else if (message.is_from_daemon &&
-               (!message.is_syslog || message.body.find_first_of("0123456789") == 1)) {
+    } else if (message.is_from_daemon && (!message.is_syslog || message.body.starts_with("DOM") ||
+                                          message.body.find_first_of("0123456789") == 1)) {
       queue_.skip_unrecognised(line_);  // A damaged record, not one of the daemon's other messages.
     }
   }
@@ -327,7 +329,7 @@ class AccessLogParser {
 
   void handle_request(const AccessRecord& record) {
     using Name = std::pair<std::string_view, std::string_view>;
-    static constexpr std::array<Name, 13> kNames{{{"write", "WRITE"},
+    static constexpr std::array<Name, 14> kNames{{{"write", "WRITE"},
                                                   {"mkdir", "MKDIR"},
                                                   {"rm", "RM"},
                                                   {"setperms", "SET_PERMS"},
@@ -339,6 +341,7 @@ class AccessLogParser {
                                                   {"read", "READ"},
                                                   {"directory", "DIRECTORY"},
                                                   {"directory_part", "DIRECTORY_PART"},
+                                                  {"directory_partial", "DIRECTORY_PART"},
                                                   {"getperms", "GET_PERMS"}}};
     ClientState& state = state_of(record.client);
     state.request.reset();

@@ -7,6 +7,8 @@
 // A17 is a socket connection, D5 is the ring of a domain, and .3 is a transaction. By default the
 // log omits reads, successful replies, and the start and the abort of a transaction. A syslog that
 // drops debug messages also lacks the lines for connections, commits and conflicts.
+//
+// xapi's fork of oxenstored calls these clients "DOM0 (ANON CONN #17)" and "DOM5".
 #pragma once
 
 #include <optional>

@@ -46,6 +46,27 @@ TEST(AccessLogTest, ResolvesAuthorsPathsAndEscapes) {
   EXPECT_EQ(log.warnings.count(), 0U);
 }
 
+TEST(AccessLogTest, ReadsTheClientNamesOfXapi) {
+  const auto records = [](const std::string& socket, const std::string& ring) {
+    return Lines{socket + " newconn",
+                 socket + ".3 write /a 1",
+                 socket + ".3 conflict",
+                 "r(3):" + socket + ".4 write /a 1",
+                 "r(3):" + socket + ".4 commit",
+                 ring + "0 write c 2",
+                 ring + "7 write d 3"};
+  };
+  for (const std::string& prefix : {std::string("[20261227T10:00:00.250Z]  "), kSyslog}) {
+    const Ingested log({access_log(records("DOM0 (ANON CONN #1)", "DOM"), prefix)});
+    EXPECT_EQ(log.values(), (Lines{"/a=1", "/local/domain/0/c=2", "/local/domain/7/d=3"}));
+    EXPECT_EQ(log.records(), Ingested({access_log(records("A1", "D"), prefix)}).records());
+    const Ingested damaged({access_log(
+        {"DOM7 write d 3", "DOM0 (ANON CONN #1 write /a 1", "DOM7 write d 4"}, prefix)});
+    EXPECT_EQ(damaged.values(), Lines{"/local/domain/7/d=4"});
+    EXPECT_NE(damaged.warnings.count(), 0U);
+  }
+}
+
 TEST(AccessLogTest, AppliesOnlyCommittedTransactions) {
   const Ingested log(
       {access_log({"A1 newconn", "A1.1 write /a 1", "A1.2 write /aborted 1", "D0 write /b 1",
