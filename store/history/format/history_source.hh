@@ -21,7 +21,7 @@ enum class Caveat : std::uint8_t {
   kFiltered,
   kSkipped,
   kMasked,
-  kSuperseded,
+  kSuperseded,  ///< Only in histories from version 0.4.0 or earlier.
   kMerged,
   kAssumedDom0,
   kAssumedCommits,

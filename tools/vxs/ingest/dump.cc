@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <array>
 #include <optional>
-#include <unordered_map>
 #include <unordered_set>
 #include <utility>
 #include <vector>
@@ -26,7 +25,6 @@ struct DumpEntry {
   Line line;
   std::size_t last_number = 0;  // Of the last line onto which it was wrapped.
   std::size_t indent = 0;
-  std::size_t index = 0;  // Among all entries.
   bool starts_listing = false;
   bool is_masked = false;   // The value has been replaced by a remark without quotes.
   bool is_joined = false;   // The line seems to hold several entries.
@@ -227,76 +225,14 @@ bool is_private_detail(std::string_view path) {
       kParts, [&](std::string_view part) { return path.find(part) != std::string_view::npos; });
 }
 
-/// Returns true if a domain serves a disk or network card of which its VM has no trace. A toolstack
-/// creates both ends together, so lines were probably removed.
-bool has_backend_without_frontend(const store::Tree& tree) {
-  bool found = false;
-  tree.walk_from(xen::kDomainsPath, [&](std::string_view path, const store::Node& node) {
-    const xen::Place backend = xen::parse(path);
-    if (backend.side != xen::Side::kBackend || !backend.domid || backend.key != "online" ||
-        node.value() != "1" || (backend.device_class != "vif" && backend.device_class != "vbd")) {
-      return true;
-    }
-    const DomId domid = *backend.domid;
-    found =
-        tree.find(xen::domain_path(domid, "name")) != nullptr &&
-        tree.find(xen::frontend_path(domid, backend.device_class, backend.device)) == nullptr &&
-        tree.find(xen::libxl_device_path(domid, backend.device_class, backend.device)) == nullptr;
-    return !found;
-  });
-  return found;
-}
-
-/// Finds the first entry from which on all listings can show the same moment.
-class MomentFinder {
- public:
-  void add(const DumpEntry& entry, const std::string& path) {
-    if (entry.starts_listing || path == first_path_) {
-      listing_ = entry.index;
-      first_path_ = path;
-      observe("listing " + path, std::to_string(listing_), entry.index);
-    }
-    if (entry.is_masked || entry.value.ends_with("...")) return;
-    observe(path, path == xen::kLocalPath ? std::to_string(entry.index) : entry.value, entry.index);
-    // A reboot changes a VM's domid. Within one listing, two domains can have the same name.
-    if (xen::is_domain_name_path(path)) {
-      observe("name " + entry.value, path, listing_);
-    }
-  }
-  [[nodiscard]] std::size_t start() const { return start_; }
-
- private:
-  struct Fact {
-    std::size_t value_hash, index;
-  };
-
-  void observe(const std::string& key, const std::string& value, std::size_t index) {
-    constexpr std::size_t kMaxFacts = 4'000'000;
-    if (facts_.size() == kMaxFacts) facts_.clear();
-    const std::hash<std::string> hash;
-    const Fact fact{hash(value), index};
-    const Fact old = std::exchange(facts_.try_emplace(hash(key), fact).first->second, fact);
-    if (old.value_hash == fact.value_hash || old.index < start_ || old.index == index) return;
-    start_ = old.index < listing_ ? listing_ : index;
-  }
-
-  std::unordered_map<std::size_t, Fact> facts_;  // by the hash of the key
-  std::string first_path_;  // Of the current listing, which starts at the entry `listing_`.
-  std::size_t listing_ = 0, start_ = 0;
-};
-
 class DumpParser {
  public:
-  /// Skips the entries before the one with the index `first`.
-  DumpParser(std::span<const Input> inputs, const std::string& root, std::size_t first,
-             WorkingTree& state, Warnings& warnings)
-      : lines_(inputs), default_root_(root), first_(first), state_(state), warnings_(warnings) {}
-
-  /// After run(), returns the index of the entry that starts the last moment.
-  [[nodiscard]] std::size_t last_moment() const { return moments_.start(); }
+  DumpParser(std::span<const Input> inputs, const std::string& root, WorkingTree& state,
+             Warnings& warnings)
+      : lines_(inputs), default_root_(root), state_(state), warnings_(warnings) {}
 
   store::HistorySource run() {
-    while (!is_full_) {
+    while (!is_stopped_) {
       const auto line = lines_.next();
       if (!line) break;
       if (line->number == 1) start_listing("");
@@ -309,19 +245,19 @@ class DumpParser {
     end_group();
     const bool is_whole_tree = starts_at_top_ && has_local_ && has_dom0_;
     // A dump has no end mark, but the daemons list /vm after the domains.
-    if (is_whole_tree && damage_end_ <= first_ && !has_passed_domains_) {
+    if (is_whole_tree && !is_damaged_ && !has_passed_domains_) {
       warn_of_damage(last_line_, "the dump may be truncated, because /vm does not follow /local");
     }
-    if (is_whole_tree && damage_end_ <= first_ && has_backend_without_frontend(state_.tree)) {
-      warn_of_damage(last_line_, "the dump may be filtered, because a backend has no frontend");
-    }
-    if (damage_end_ > first_) warnings_.note(store::Caveat::kSkipped);
+    if (is_damaged_) warnings_.note(store::Caveat::kSkipped);
     return {.kind = store::HistorySource::Kind::kDump,
-            .is_partial = damage_end_ > first_ || !is_whole_tree,
+            .is_partial = is_damaged_ || !is_whole_tree,
             .has_permissions = has_permissions_};
   }
 
  private:
+  static constexpr std::string_view kTooLarge =
+      "skipped the rest of the dump, because it has exceeded 256 MiB";
+
   /// What separates an entry from the previous one, in order of severity.
   enum class Break : std::uint8_t { kNone, kDamage, kOmission, kListing };
 
@@ -407,7 +343,7 @@ class DumpParser {
 
   void warn_of_damage(const Line& line, std::string_view message) {
     warnings_.add(line, message);
-    damage_end_ = entry_count_;
+    is_damaged_ = true;
   }
 
   void add(DumpEntry entry) {
@@ -419,9 +355,8 @@ class DumpParser {
                             : is_single_spaced_ || entry.line.number == last_number_ + 1;
     last_number_ = entry.last_number;
     Break separator = std::exchange(break_, Break::kNone);
-    entry.index = entry_count_++;
     entry.starts_listing = separator != Break::kNone;
-    if (is_filtered_) damage_end_ = entry_count_;
+    if (is_filtered_) is_damaged_ = true;
     if (entry.name.starts_with('/')) {
       end_group();
       previous_path_.reset();
@@ -451,12 +386,12 @@ class DumpParser {
     group_.push_back(std::move(entry));
     if (group_bytes_ <= WorkingTree::kMaxBytes) return;
     end_group();
-    stop(line);
+    stop(line, kTooLarge);
   }
 
-  void stop(const Line& line) {
-    if (std::exchange(is_full_, true)) return;
-    warn_of_damage(line, "skipped the rest of the dump, because it has exceeded 256 MiB");
+  void stop(const Line& line, std::string_view warning) {
+    if (std::exchange(is_stopped_, true)) return;
+    warn_of_damage(line, warning);
   }
 
   /// Returns the parent of the group's first entry if the group continues the previous one.
@@ -509,7 +444,7 @@ class DumpParser {
         previous_path_ = *root + std::string(path);
         previous_indent_ = entry.indent;
         insert(entry, *previous_path_);
-        return !is_full_;
+        return !is_stopped_;
       });
     } else {
       warnings_.add(
@@ -517,8 +452,7 @@ class DumpParser {
           hinted("skipped " + plural(group_.size(), "indented node") + " whose location is unknown",
                  group_break_ == Break::kListing ? "use --root" : ""));
       // Text that is not near a listing, such as a VM's configuration, may just look like one.
-      if (group_break_ != Break::kListing)
-        damage_end_ = std::max(damage_end_, group_.back().index + 1);
+      if (group_break_ != Break::kListing) is_damaged_ = true;
       warnings_.note(store::Caveat::kSkipped);
     }
     group_.clear();
@@ -529,14 +463,6 @@ class DumpParser {
   void note_coverage(const DumpEntry& entry, const std::string& path) {
     if (last_line_.input == nullptr) {
       starts_at_top_ = path.rfind('/') == 0;
-      if (first_ != 0) {
-        warnings_.add(
-            entry.line,
-            hinted("the input has several dumps from different moments; skipped everything "
-                   "before this line",
-                   "ingest each dump separately"));
-        warnings_.note(store::Caveat::kSuperseded);
-      }
     } else if (entry.starts_listing) {
       warnings_.note(store::Caveat::kMerged);
     }
@@ -552,9 +478,12 @@ class DumpParser {
   }
 
   void insert(const DumpEntry& entry, const std::string& path) {
-    if (entry.index < first_) return;
+    if (is_stopped_) return;
     if (entry.is_joined) return warn_of_damage(entry.line, "skipped a line with several nodes");
-    moments_.add(entry, path);
+    if (!path_hashes_.insert(std::hash<std::string>()(path)).second) {
+      return stop(entry.line, hinted("skipped the rest of the input, because this node is repeated",
+                                     "ingest each dump separately"));
+    }
     note_coverage(entry, path);
     if (path.starts_with("/@")) return;  // oxenstored lists the special nodes.
     if (!absolute_path(path, 0)) return warn_of_damage(entry.line, "skipped an invalid path");
@@ -584,12 +513,11 @@ class DumpParser {
             {.kind = store::ChangeKind::kSetPerms, .path = path, .value = {}, .perms = perms},
             kSeq);
     if (!is_applied) warn_of_damage(entry.line, "skipped an invalid node");
-    if (state_.bytes() > WorkingTree::kMaxBytes) stop(entry.line);
+    if (state_.bytes() > WorkingTree::kMaxBytes) stop(entry.line, kTooLarge);
   }
 
   LineReader lines_;
   const std::string& default_root_;
-  const std::size_t first_;
   WorkingTree& state_;
   Warnings& warnings_;
 
@@ -608,11 +536,10 @@ class DumpParser {
   std::size_t previous_indent_ = 0;
 
   Line last_line_;
-  MomentFinder moments_;
-  std::size_t entry_count_ = 0;
-  std::size_t damage_end_ = 0;  // The number of entries up to the last damage.
+  std::unordered_set<std::size_t> path_hashes_;  // Of the entries so far.
+  bool is_damaged_ = false;
   bool has_local_ = false, has_dom0_ = false, has_permissions_ = false;
-  bool starts_at_top_ = false, has_passed_domains_ = false, is_full_ = false;
+  bool starts_at_top_ = false, has_passed_domains_ = false, is_stopped_ = false;
 };
 
 }  // namespace
@@ -624,14 +551,7 @@ bool is_dump_line(std::string_view line) {
 
 store::HistorySource parse_dump(std::span<const Input> inputs, const std::string& root,
                                 WorkingTree& state, Warnings& warnings) {
-  const std::size_t first = [&] {
-    WorkingTree scratch;
-    Warnings repeated;
-    DumpParser first_pass(inputs, root, 0, scratch, repeated);
-    (void)first_pass.run();
-    return first_pass.last_moment();
-  }();
-  return DumpParser(inputs, root, first, state, warnings).run();
+  return DumpParser(inputs, root, state, warnings).run();
 }
 
 }  // namespace vxs::ingest

@@ -21,8 +21,8 @@ namespace vxs::ingest {
 /// Adds the nodes in `inputs` to `state`, and describes the result. `root` is the canonical path
 /// that was listed, or empty if it is unknown. A truncated value ends with "...".
 ///
-/// Listings are merged, unless one repeats or contradicts another. It then shows a different
-/// moment, and everything before it is skipped with a warning.
+/// Listings are merged. A repeated node may belong to another moment or host, so it ends the input
+/// with a warning, and the result is partial.
 [[nodiscard]] store::HistorySource parse_dump(std::span<const Input> inputs,
                                               const std::string& root, WorkingTree& state,
                                               Warnings& warnings);

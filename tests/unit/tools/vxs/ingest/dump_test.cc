@@ -132,18 +132,26 @@ TEST(DumpTest, MaskedValueMakesDumpPartialOnlyIfItMayMatter) {
   EXPECT_EQ(state.values(), Lines{});
 }
 
-TEST(DumpTest, KeepsOnlyTheLastMoment) {
+TEST(DumpTest, BackendWithoutFrontendDoesNotMakeDumpPartial) {
+  const Ingested dump(
+      {whole_dump("/local/domain/0/backend/vbd/8/768/online = \"1\"\n"
+                  "/local/domain/8/name = \"a\"")});
+  EXPECT_FALSE(dump.report->source.is_partial);
+}
+
+TEST(DumpTest, StopsAtTheFirstRepeatedNode) {
   for (const char* separator : {"", "\nAfter:\n\n"}) {
     const Ingested dump(
         {whole_dump("/local/a = \"1\"") + separator + whole_dump("/local/b = \"2\"")});
-    EXPECT_EQ(dump.values(), Lines{"/local/b=2"});
-    EXPECT_FALSE(dump.report->source.is_partial);
-    EXPECT_TRUE(dump.has(store::Caveat::kSuperseded));
+    EXPECT_EQ(dump.values(), Lines{"/local/a=1"});
+    EXPECT_TRUE(dump.report->source.is_partial);
+    EXPECT_THAT(dump.warnings.messages(), testing::Contains(testing::HasSubstr("is repeated")));
   }
-  EXPECT_EQ(Ingested({"/a = \"1\"\n/c = \"1\"\n", "/b = \"2\"\n/c = \"2\"\n"}).values(),
-            (Lines{"/b=2", "/c=2"}));
-  EXPECT_EQ(Ingested({"/local/domain/8/name = \"a\"\n", "/local/domain/9/name = \"a\"\n"}).values(),
-            Lines{"/local/domain/9/name=a"});
+  EXPECT_EQ(
+      Ingested({"a = \"1\"\n", "a = \"2\"\n b = \"2\"\n/c = \"2\"\n"}, {.root = "/"}).values(),
+      Lines{"/a=1"});
+  // A parent that was only implied is not repeated.
+  EXPECT_EQ(Ingested({"/a/b = \"1\"\n", "/a = \"2\"\n"}).values(), (Lines{"/a=2", "/a/b=1"}));
   EXPECT_TRUE(Ingested({"/a = \"1\"\n", "/b = \"2\"\n"}).has(store::Caveat::kMerged));
 }
 
