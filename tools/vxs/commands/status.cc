@@ -31,7 +31,7 @@ namespace vxs::tools {
 namespace {
 
 struct StatusOptions {
-  bool all = false;      ///< print every problem and every status field
+  bool all = false;      ///< print every status field
   bool history = false;  ///< print only the reach, size and limits of the history
 };
 
@@ -143,9 +143,6 @@ void write_section(Output& out, std::string_view name, Json fields, const Json& 
   }
 }
 
-/// Rows available for problems on a 24-row terminal. The rest are left for the summary and the
-/// shell prompt.
-constexpr std::size_t kMaxProblemRows = 10;
 constexpr std::size_t kColumns = 79;
 
 /// Wraps `text` into lines of at most kColumns bytes. The first line starts with `prefix`, and the
@@ -169,26 +166,15 @@ std::vector<std::string> wrap_text(std::string_view prefix, std::string_view tex
   return lines;
 }
 
-/// Prints as many problems as fit into `rows` lines, but at least one. `complete` is false if some
-/// checks were skipped.
-void write_problems(const Context& context, const std::vector<Problem>& problems, bool complete,
-                    std::size_t rows) {
+/// `complete` is false if some checks were skipped.
+void write_problems(const Context& context, const std::vector<Problem>& problems, bool complete) {
   Output& out = context.out;
   if (problems.empty() && complete) out.write(Colour::kGreen, "No problems found.\n");
   if (problems.empty() && !complete)
     out.write("No problems found, but some checks were skipped.\n");
-  for (std::size_t i = 0; i < problems.size(); ++i) {
-    const Problem& problem = problems[i];
+  for (const Problem& problem : problems) {
     const auto message = wrap_text("! ", printable(problem.message));
     const auto advice = wrap_text("  ", printable(problem.advice));
-    const std::size_t needed = message.size() + advice.size();
-    if (i > 0 && needed + (i + 1 < problems.size() ? 1 : 0) > rows) {
-      out.write(fmt::format("! {} not shown; run '{} status --all'.\n",
-                            plural(problems.size() - i, "more problem"),
-                            command_prefix(context.common, Subject::kHost)));
-      break;
-    }
-    rows -= std::min(rows, needed);
     for (const auto& line : message) {
       out.write(problem.is_critical() ? Colour::kRed : Colour::kYellow, line);
       out.write("\n");
@@ -451,14 +437,14 @@ int run(Context& context, const StatusOptions& options) {
   if (context.json()) {
     context.out.write(json_line("status", json));
   } else if (options.all) {
-    write_problems(context, problems, is_complete, ~std::size_t{0});
+    write_problems(context, problems, is_complete);
     write_section(context.out, "daemon", json["daemon"], json["daemon_error"]);
     write_section(context.out, "journal", json["journal"]);
     write_section(context.out, "history", json["history"], json["history_error"]);
     write_section(context.out, "replication", json["replication"]);
     write_section(context.out, "HA store", json["ha_store"]);
   } else {
-    write_problems(context, problems, is_complete, kMaxProblemRows);
+    write_problems(context, problems, is_complete);
     SummaryWriter(context, *health).write(history);
   }
   context.out.flush();
@@ -478,7 +464,7 @@ Command status_command() {
       "Lists problems with advice, most severe first, then summarises the store, clients, journal "
       "and history. Exits with status 1 if a problem is critical.");
   StatusOptions& options = command.runs<StatusOptions>(run);
-  command.add("--all", &options.all, "Show every problem and every status field");
+  command.add("--all", &options.all, "Show every status field");
   command
       .add("--history", &options.history,
            "Show the history's reach, size, growth, limits, holes and pinned periods")

@@ -40,7 +40,7 @@ class ProblemFinder {
     }
     check_store_loss();
     check_configuration();
-    check_disconnects();  // More urgent than the crash, and the summary may only have room for one.
+    check_disconnects();  // More urgent than the crash.
     check_crashes();
     if (health_.daemon) {
       check_completeness(*health_.daemon);

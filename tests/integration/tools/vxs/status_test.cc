@@ -199,8 +199,7 @@ TEST_F(StatusTest, WarnsWhenFreeSpaceIsBelowJournalLimit) {
   EXPECT_THAT(vxs({"status"}).out, HasSubstr("! Low disk space for the journal"));
 }
 
-// However many problems there are, the most severe comes first and the output fits on one screen.
-TEST_F(StatusTest, FitsOnScreenWithCriticalProblemsFirst) {
+TEST_F(StatusTest, PrintsEveryProblemWithCriticalOnesFirst) {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   const auto now_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
   client::Status status{.supervisor = client::SupervisorState::kNone,
@@ -229,13 +228,11 @@ TEST_F(StatusTest, FitsOnScreenWithCriticalProblemsFirst) {
   const VxsResult run = vxs({"status"});
   EXPECT_EQ(run.exit_code, 1);
   EXPECT_THAT(run.out, testing::StartsWith("! The history is suspended: "));
-  EXPECT_THAT(run.out, HasSubstr(" more problems not shown; run 'vxs --state-dir " + dir_.path() +
-                                 " status --all'.\n"));
-  EXPECT_LE(lines(run.out).size(), 23u) << "one row is reserved for the prompt\n" << run.out;
-  const VxsResult all = vxs({"status", "--all"});
-  EXPECT_THAT(unwrap_lines(all.out),
-              HasSubstr("! dom14 exceeded its 'nodes' quota (1000) 12 times"));
-  EXPECT_THAT(unwrap_lines(all.out), HasSubstr("! No supervisor is running"));
+  for (const std::string& text : {run.out, vxs({"status", "--all"}).out}) {
+    EXPECT_THAT(unwrap_lines(text),
+                HasSubstr("! dom14 exceeded its 'nodes' quota (1000) 12 times"));
+    EXPECT_THAT(unwrap_lines(text), HasSubstr("! No supervisor is running"));
+  }
 }
 
 }  // namespace
