@@ -48,7 +48,7 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
                     clock, observer, crashes_, options.snapshot_limits),
       live_update_(connections_, delivery_),
       connection_manager_(connections_, domains, accounts_, watches_, delivery_, admission_,
-                          transactions_, recorder_, live_update_, observer, crashes_,
+                          transactions_, recorder_, refusals_, live_update_, observer, crashes_,
                           options.first_connection, options.start_count),
       node_cleaner_(head, domains, node_index_, committer_, accounts_, journal, observer, crashes_,
                     options.lifecycle.keep_orphans),

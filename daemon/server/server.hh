@@ -120,7 +120,9 @@ class Server {
   [[nodiscard]] Connection* find_connection(ConnectionId id) const noexcept {
     return connection_manager_.find(id);
   }
-  void disable_ring(Connection& connection) { connection_manager_.disable_ring(connection); }
+  void disable_ring(Connection& connection, protocol::ErrorCode reason = protocol::ErrorCode::kIo) {
+    connection_manager_.disable_ring(connection, reason);
+  }
   [[nodiscard]] bool is_disabled_for_crashes(const Connection& connection) const noexcept {
     return connection_manager_.is_disabled_for_crashes(connection);
   }

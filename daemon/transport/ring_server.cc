@@ -444,7 +444,8 @@ void RingServer::read(Ring& ring, std::size_t budget, std::int64_t deadline_us) 
         disable_ring(ring, {RingError::kIndex, "invalid request indices"});
         return;
       case RingInput::kTooLong:
-        disable_ring(ring, {RingError::kProtocol, "request payload exceeds 4096 bytes"});
+        disable_ring(ring, {RingError::kProtocol, "request payload exceeds 4096 bytes",
+                            protocol::ErrorCode::k2big});
         return;
       case RingInput::kNeedMore:
         if (!ring.has_input()) return;
@@ -473,7 +474,8 @@ void RingServer::write(Ring& ring) {
     queue(ring);
   } else if (connection.is_closing() && connection.outbox.empty() &&
              !connection.outbox.has_deferred_reply()) {
-    disable_ring(ring, {RingError::kProtocol, "unrecoverable connection error"});
+    disable_ring(
+        ring, {RingError::kProtocol, "unrecoverable connection error", protocol::ErrorCode::kIo});
   }
 }
 
@@ -547,7 +549,7 @@ void RingServer::disable_ring(Ring& ring, const RingViolation& violation) {
   if (ring.connection->has_feature(kFeatureError)) {
     ring.page().set_error(static_cast<std::uint32_t>(violation.error));
   }
-  server_->disable_ring(*ring.connection);
+  server_->disable_ring(*ring.connection, violation.reason);
   outages_[ring.domid()] = {.disabled = true,
                             .since_us = server_->clock().wall_us(),
                             .cause = std::string(violation.description)};

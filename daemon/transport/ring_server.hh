@@ -134,6 +134,7 @@ class RingServer final : public Rings {
   struct RingViolation {
     RingError error;
     std::string_view description;
+    protocol::ErrorCode reason = protocol::ErrorCode::kInval;  ///< for the history
   };
 
   /// A ring that is waiting for a turn. Turns are ordered by time used and then by arrival (A11).

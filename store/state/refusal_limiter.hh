@@ -18,6 +18,10 @@ namespace vxs::store {
 inline constexpr std::size_t kMaxRefusedPathBytes = 200;
 /// The `request` of an omission: a record that counts refusals which have no record of their own.
 inline constexpr std::string_view kOmittedRequest = "OMITTED";
+/// The `request` of a record that stands for all requests on a ring that the daemon has disabled.
+/// Its `error` is the reason, or kRingReconnected once the daemon serves the ring again.
+inline constexpr std::string_view kRingRequest = "RING";
+inline constexpr std::string_view kRingReconnected = "EISCONN";
 
 /// Returns true for an error that is part of the normal use of the protocol, and is neither
 /// recorded nor counted as omitted. The arguments are wire names, such as "READ" and "ENOENT".

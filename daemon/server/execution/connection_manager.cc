@@ -14,9 +14,10 @@ namespace vxs::daemon {
 ConnectionManager::ConnectionManager(Connections& connections, const Domains& domains,
                                      Accounts& accounts, Watches& watches, Delivery& delivery,
                                      Admission& admission, Transactions& transactions,
-                                     StateRecorder& recorder, LiveUpdate& live_update,
-                                     Observer& observer, const CrashLedger& crashes,
-                                     ConnectionId first_id, std::uint64_t start_count)
+                                     StateRecorder& recorder, RefusalRecorder& refusals,
+                                     LiveUpdate& live_update, Observer& observer,
+                                     const CrashLedger& crashes, ConnectionId first_id,
+                                     std::uint64_t start_count)
     : connections_(connections),
       domains_(domains),
       accounts_(accounts),
@@ -25,6 +26,7 @@ ConnectionManager::ConnectionManager(Connections& connections, const Domains& do
       admission_(admission),
       transactions_(transactions),
       recorder_(recorder),
+      refusals_(refusals),
       live_update_(live_update),
       observer_(observer),
       crashes_(crashes),
@@ -79,7 +81,7 @@ void ConnectionManager::drop_session(Connection& connection) {
   delivery_.drop_output(connection);
 }
 
-void ConnectionManager::disable_ring(Connection& connection) {
+void ConnectionManager::disable_ring(Connection& connection, protocol::ErrorCode reason) {
   assert(connection.peer().ring);
   const bool until_enabled = is_disabled_for_crashes(connection);
   if (connection.is_disabled() && domains_.session(connection.id()).until_enabled == until_enabled)
@@ -93,6 +95,8 @@ void ConnectionManager::disable_ring(Connection& connection) {
                     connection.caller().domid)));
   }
   drop_session(connection);
+  // This comes first, so that a crash repeats the record instead of losing it.
+  if (!connection.is_disabled()) refusals_.on_ring_disabled(connection, reason);
   connection.disable();
   recorder_.force_record(
       store::ConnectionReset{
@@ -109,6 +113,7 @@ bool ConnectionManager::is_disabled_for_crashes(const Connection& connection) co
 void ConnectionManager::reset_ring(Connection& connection) {
   assert(connection.peer().ring);
   drop_session(connection);
+  if (connection.is_disabled()) refusals_.on_ring_reconnected(connection);
   connection.reopen();
   recorder_.force_record(
       store::ConnectionReset{.connection = connection.id(), .ring_disabled = false},

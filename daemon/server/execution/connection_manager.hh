@@ -13,6 +13,7 @@
 #include "daemon/server/domains/domains.hh"
 #include "daemon/server/execution/admission.hh"
 #include "daemon/server/execution/live_update.hh"
+#include "daemon/server/execution/refusal_recorder.hh"
 #include "daemon/server/execution/state_recorder.hh"
 #include "daemon/server/execution/transactions.hh"
 #include "daemon/server/quotas/accounts.hh"
@@ -26,9 +27,9 @@ class ConnectionManager {
   /// All references must outlive this object. See ServerOptions for the last two parameters.
   ConnectionManager(Connections& connections, const Domains& domains, Accounts& accounts,
                     Watches& watches, Delivery& delivery, Admission& admission,
-                    Transactions& transactions, StateRecorder& recorder, LiveUpdate& live_update,
-                    Observer& observer, const CrashLedger& crashes, ConnectionId first_id,
-                    std::uint64_t start_count);
+                    Transactions& transactions, StateRecorder& recorder, RefusalRecorder& refusals,
+                    LiveUpdate& live_update, Observer& observer, const CrashLedger& crashes,
+                    ConnectionId first_id, std::uint64_t start_count);
 
   /// Adds a connection, with the watches that are recorded for its ID. It is valid until remove().
   Connection& add(Peer peer);
@@ -41,9 +42,9 @@ class ConnectionManager {
   /// Stops serving a ring after a protocol violation (A17, J10), and drops its watches,
   /// transactions and queued output. The connection is no longer ready() and receives no events,
   /// but its domain stays introduced. Also records is_disabled_for_crashes(). Does nothing if the
-  /// ring is already disabled in the same way.
+  /// ring is already disabled in the same way. `reason` is for the history (store::kRingRequest).
   /// REQUIRES: peer().ring. Must not be called during a request of the same connection.
-  void disable_ring(Connection& connection);
+  void disable_ring(Connection& connection, protocol::ErrorCode reason = protocol::ErrorCode::kIo);
   /// Returns whether this is the ring of a guest that has reached the limit on crashes. Such a ring
   /// must stay disabled until IntroducedDomains::enable_ring().
   [[nodiscard]] bool is_disabled_for_crashes(const Connection& connection) const noexcept;
@@ -81,6 +82,7 @@ class ConnectionManager {
   Admission& admission_;
   Transactions& transactions_;
   StateRecorder& recorder_;
+  RefusalRecorder& refusals_;
   LiveUpdate& live_update_;
   Observer& observer_;
   const CrashLedger& crashes_;

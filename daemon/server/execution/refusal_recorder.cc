@@ -26,6 +26,13 @@ std::string_view requested_path(const Request& request) {
   return has_path && end != std::string_view::npos ? request.payload.substr(0, end) : "";
 }
 
+store::RequestRefused ring_refusal(const Connection& ring, std::string_view error) {
+  return {.domid = ring.caller().domid,
+          .incarnation = ring.caller().incarnation,
+          .request = store::kRingRequest,
+          .error = error};
+}
+
 }  // namespace
 
 RefusalRecorder::RefusalRecorder(Accounts& accounts, RequestCounters& counters,
@@ -58,6 +65,18 @@ void RefusalRecorder::on_error(const Request& request, protocol::ErrorCode error
   add(refusal, connection.peer(), connection.origin(), account);
 }
 
+void RefusalRecorder::on_ring_disabled(Connection& ring, protocol::ErrorCode reason) {
+  const bool is_recorded = add(ring_refusal(ring, protocol::error_name(reason)), ring.peer(),
+                               ring.origin(), ring.account.get());
+  client_of(ring.peer(), "").is_ring_omitted = !is_recorded;
+}
+
+// This bypasses the limiter, or the history could show a working ring as disabled.
+void RefusalRecorder::on_ring_reconnected(Connection& ring) {
+  if (client_of(ring.peer(), "").is_ring_omitted) return;
+  (void)recorder_.record_refusal(ring_refusal(ring, store::kRingReconnected), ring.origin());
+}
+
 RefusalRecorder::Client& RefusalRecorder::client_of(const Peer& peer, std::string_view started_by) {
   if (peer.command.empty()) return rings_[{peer.caller.domid, peer.caller.incarnation}];
   const auto caller =
@@ -79,20 +98,21 @@ bool RefusalRecorder::has_space(const Account* account) {
   return !journal.failing() && accounts_.has_spare_space(account, kMaxRecordBytes, journal.bytes());
 }
 
-void RefusalRecorder::add(const store::RequestRefused& refusal, const Peer& peer,
+bool RefusalRecorder::add(const store::RequestRefused& refusal, const Peer& peer,
                           const store::Origin& origin, const Account* account) {
   const std::int64_t now = clock_.monotonic_us();
   Client& client = client_of(peer, origin.started_by);
   client.last_refusal_us = now;
   if (has_space(account) && client.limiter.admit(refusal, now) &&
       recorder_.record_refusal(refusal, origin)) {
-    return;
+    return true;
   }
   ++omitted_count_;
   client.omitted.add(refusal, now);
   client.peer = peer;
   client.started_by = origin.started_by;
   if (client.omitted.is_due(now)) record_omission(client);
+  return false;
 }
 
 void RefusalRecorder::record_omission(Client& client) {

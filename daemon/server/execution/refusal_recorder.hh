@@ -35,6 +35,10 @@ class RefusalRecorder {
   /// Call this after the error reply to `request` has been queued.
   /// REQUIRES: Connection::counters is set.
   void on_error(const Request& request, protocol::ErrorCode error);
+  /// Records that the daemon stops serving `ring`, at the same limited rate as a failed request.
+  void on_ring_disabled(Connection& ring, protocol::ErrorCode reason);
+  /// Records the end of that period, unless its start was omitted.
+  void on_ring_reconnected(Connection& ring);
   /// Records dropped watch events and the omissions that are due. Call this periodically.
   void tick();
   [[nodiscard]] bool needs_tick() const noexcept { return accounts_.has_dropped_events(); }
@@ -54,12 +58,14 @@ class RefusalRecorder {
     std::string started_by;  ///< The parent of its process.
     std::int64_t last_refusal_us = 0;
     std::int64_t query_debt_us = 0;  ///< The time at which flush_for_query() has its burst again.
+    bool is_ring_omitted = false;    ///< The latest on_ring_disabled() wrote no record.
   };
 
   [[nodiscard]] Client& client_of(const Peer& peer, std::string_view started_by);
   void for_each_client(const auto& visit);
   [[nodiscard]] bool has_space(const Account* account);
-  void add(const store::RequestRefused& refusal, const Peer& peer, const store::Origin& origin,
+  /// Returns false if the refusal was omitted.
+  bool add(const store::RequestRefused& refusal, const Peer& peer, const store::Origin& origin,
            const Account* account);
   void record_dropped_events();
   /// Keeps the count if the journal cannot take the record.

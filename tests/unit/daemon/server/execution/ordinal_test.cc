@@ -102,8 +102,8 @@ TEST_F(Ordinals, RingWatchRecordsReferToTheirRequests) {
 TEST_F(Ordinals, DaemonInitiatedRecordsHaveNoRequest) {
   auto& guest5 = guest(5);
   (void)executed_requests();
-  server().disable_ring(guest5);
-  EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest));
+  server().disable_ring(guest5);  // Records a refusal and a reset.
+  EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest, kNoRequest));
   destroy_domain(5);
   EXPECT_THAT(executed_requests(), testing::Each(kNoRequest));
 }

@@ -137,7 +137,8 @@ TEST_F(Session, OnlyTheLatestResetOfEachRingIsKeptWhileJournalFails) {
   const Seq seq = journal.last_seq();
   journal.append_errno = 0;
   (void)server.tick();
-  EXPECT_EQ(journal.last_seq(), seq + 3);
+  EXPECT_EQ(journal.refusals.size(), 2U) << "one omission for each ring";
+  EXPECT_EQ(journal.last_seq(), seq + 3 + journal.refusals.size());
   EXPECT_TRUE(guest.ready());
 }
 

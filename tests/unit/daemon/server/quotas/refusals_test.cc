@@ -49,6 +49,18 @@ TEST_F(Refusals, DenialIsRecordedAtOnceOrCountedAsOmitted) {
   EXPECT_THAT(take_refusals(), IsEmpty());
 }
 
+TEST_F(Refusals, DisabledRingIsRecordedAtALimitedRateAndAlwaysWithItsEnd) {
+  server.reset_ring(guest);
+  EXPECT_THAT(take_refusals(), IsEmpty());
+  for (int i = 0; i < 50; ++i) {
+    server.disable_ring(guest, protocol::ErrorCode::k2big);
+    server.reset_ring(guest);
+  }
+  const std::string start = "5 RING  E2BIG 1", end = "5 RING  EISCONN 1";
+  EXPECT_THAT(take_refusals(), ElementsAre(start, end, start, end, start, end,
+                                           "5 OMITTED /local/domain/5 unknown 1"));
+}
+
 TEST_F(Refusals, OnlyRoutineErrorsAreNotRecorded) {
   EXPECT_EQ(read(guest, "missing"), "ENOENT");
   EXPECT_EQ(read(guest, "key secret"), "EINVAL");  // The record ends at the space.
