@@ -77,6 +77,7 @@ inline constexpr std::array kProblemKinds{
     ProblemKind{"history-expiry-delayed", Severity::kInfo},
     ProblemKind{"history-quota-exceeded", Severity::kInfo},
     ProblemKind{"guest-quota-exceeded", Severity::kInfo},
+    ProblemKind{"guests-cut-off", Severity::kInfo},
 };
 
 /// An entry of kProblemKinds, selected by name. An unknown name does not compile.

@@ -76,7 +76,17 @@ void add_host_ring_status(const RingServer& rings, const IntroducedDomains& intr
   status.host_ring_state = RingState::kOk;
 }
 
-/// A guest's disabled ring is not reported, because the guest itself caused the violation.
+/// Excludes the host ring and the guests that crashed the daemon, which have their own fields.
+client::DomainList cut_off_guests(const Domains& domains) {
+  client::DomainList guests;
+  for (const auto& [domid, domain] : domains.state().domains) {
+    if (!domain.introduced || domains.served_from_startup(domid)) continue;
+    const auto& session = domains.session(domain.connection);
+    if (session.ring_disabled && !session.until_enabled) guests.domids.push_back(domid);
+  }
+  return guests;
+}
+
 void add_unserved_ring_status(const RingServer& rings, const IntroducedDomains& introduced,
                               const Domains& domains, client::Status& status) {
   client::DomainList guests;
@@ -159,6 +169,7 @@ ControlResult handle_status_command(const StatusSources& sources, ControlArgs ar
     add_host_ring_status(*sources.rings, server.introduced(), sources.domains, status);
     add_unserved_ring_status(*sources.rings, server.introduced(), sources.domains, status);
     status.disabled_guests = client::DomainList{server.introduced().disabled_guests()};
+    status.cut_off_guests = cut_off_guests(sources.domains);
     add_ring_slots(sources.session_area, status);
     add_zombies(server.zombies(), status);
   }

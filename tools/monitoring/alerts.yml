@@ -471,6 +471,13 @@ groups:
             Xenstore rejected its requests, and its drivers may fail. `vxs quota {{ $labels.domid
             }}` shows its usage.
 
+      - alert: XenstoreGuestsCutOff
+        expr: vxenstored_problem{problem="guests-cut-off"} == 1
+        labels: {severity: info}
+        annotations:
+          summary: A guest on {{ $labels.instance }} is cut off from Xenstore
+          description: Its ring is disabled after a protocol error. `vxs status` names the guest.
+
   # Failures of the monitoring itself, during which the rules above cannot fire.
   - name: vxenstored-monitoring
     rules:

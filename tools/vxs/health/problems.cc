@@ -47,6 +47,7 @@ class ProblemFinder {
       check_host_ring(*health_.daemon);
       check_guest_rings(*health_.daemon);
       check_disabled_guests(*health_.daemon);
+      check_cut_off_guests(*health_.daemon);
       check_ring_slots(*health_.daemon);
       check_zombies(*health_.daemon);
       check_missed_events(*health_.daemon);
@@ -301,6 +302,18 @@ class ProblemFinder {
             "from 'vxs report'. Restart the guest, or enable its ring with 'xenstore-control "
             "vxs-enable-ring {}'.",
             guests.domids.front()));
+  }
+
+  void check_cut_off_guests(const client::Status& daemon) {
+    const auto guests = daemon.cut_off_guests.value_or(client::DomainList());
+    if (guests.domids.empty()) return;
+    add("guests-cut-off",
+        fmt::format(
+            "{} ({}) cannot use Xenstore: the daemon disabled the ring after a protocol error.",
+            plural(guests.domids.size() + guests.omitted, "guest"), to_text(guests)),
+        fmt::format("Until it reconnects, such a guest misses new devices and shutdown requests. "
+                    "Run 'vxs why dom{}' for the reason, and restart the guest.",
+                    guests.domids.front()));
   }
 
   void check_ring_slots(const client::Status& daemon) {

@@ -254,6 +254,7 @@ std::vector<Scenario> scenarios() {
       {"zombie", host_with({.zombie_domains = DomainList{{5}}}), {"zombie-domains"}},
       {"daemon that cannot report zombies", host_with({.rings = 1})},
       {"disabled guest", host_with({.disabled_guests = DomainList{{5}}}), {"guests-disabled"}},
+      {"cut-off guest", host_with({.cut_off_guests = DomainList{{5}}}), {"guests-cut-off"}},
       {"no disabled guest", host_with({.disabled_guests = DomainList()})},
       {"poison request", host_with({.poison_requests = 1}), {"poison-requests"}},
       {"quota", over_quota_at(kOldestRecentUs), {"guest-quota-exceeded"}},
