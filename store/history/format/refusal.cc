@@ -52,6 +52,13 @@ std::string format_refusal(const Refusal& refusal) {
   return text;
 }
 
+std::string describe_ring_event(const Refusal& refusal) {
+  if (refusal.error == kRingReconnected) return "ring reconnected";
+  const std::string disabled = "ring disabled by the daemon after ";
+  if (refusal.error == "E2BIG") return disabled + "a request of over 4096 bytes";
+  return disabled + (refusal.error == "EINVAL" ? "invalid ring indices" : "a fatal error");
+}
+
 std::optional<Refusal> parse_refusal(std::string_view domain_event) {
   const DomainEvent event = DomainEvent::parse(domain_event);
   if (event.op != Op::kRefused) return std::nullopt;

@@ -6,6 +6,7 @@
 //     refused OMITTED /local/domain/1/data/** unknown ×50
 //     refused WRITE /local/domain/1/data/a ENOSPC quota=nodes limit=1000
 //     refused TRANSACTION_START ENOSPC quota=transactions limit=10
+//     refused RING E2BIG
 //
 // To produce such an event, pass HistoryWriter::add() a StateRecord whose change is a
 // RequestRefused (store/state/state_change.hh). The record needs its own sequence number, and the
@@ -45,6 +46,8 @@ struct Refusal {
 
   /// Returns true if this is no request, but a count of the client's unrecorded refusals.
   [[nodiscard]] bool is_omission() const noexcept { return request == kOmittedRequest; }
+  /// Returns true if this is no request, but the start or end of a period with a disabled ring.
+  [[nodiscard]] bool is_ring_event() const noexcept { return request == kRingRequest; }
   [[nodiscard]] bool is_denial() const noexcept {
     return quota.empty() && is_permission_error(error);
   }
@@ -57,6 +60,9 @@ struct Refusal {
 /// Returns the text of the domain event: one line in which all fields are escaped. An empty request
 /// or error is written as "unknown", and a path that does not start with '/' or '@' is omitted.
 [[nodiscard]] std::string format_refusal(const Refusal& refusal);
+
+/// Returns a phrase such as "ring disabled by the daemon after ...". REQUIRES: is_ring_event().
+[[nodiscard]] std::string describe_ring_event(const Refusal& refusal);
 
 /// The inverse of format_refusal(). Returns nullopt for other events and for malformed text.
 /// Ignores unknown KEY=VALUE fields.

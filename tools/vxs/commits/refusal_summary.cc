@@ -31,6 +31,7 @@ bool has_invalid_path(const store::Refusal& refusal) {
 std::string describe_refusal(const store::Refusal& refusal,
                              const store::reader::HistoryCommit& commit,
                              store::reader::VmLabels& labels) {
+  if (refusal.is_ring_event()) return store::describe_ring_event(refusal);
   if (refusal.is_omission()) {
     return fmt::format("{} omitted under {}", plural(refusal.count, "refused request"),
                        labels.path(commit, protocol::escaped(refusal.path)));

@@ -69,6 +69,7 @@ std::string_view public_request(std::string_view name) {
   for (std::uint32_t type = 0; type < kMessageTypes; ++type) {
     if (name == protocol::message_name(type)) return name;
   }
+  if (name == store::kRingRequest) return name;
   return name.empty() || name == xen::kDuplicateName || name == store::kOmittedRequest ? name
                                                                                        : "unknown";
 }

@@ -104,6 +104,7 @@ export function RefusalFacts({ row }) {
   const { request, path, error, quota, limit } = row.refusal;
   const denial = row.details?.denial;
   if (kindOf(row) === 'omitted') return null; // The description has the count and the subtree.
+  if (request === 'RING') return null; // This is no request, and the description has the reason.
   return html`
     <dt>Request</dt>
     <dd><q>${request} ${path}</q></dd>
