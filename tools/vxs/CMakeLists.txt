@@ -84,6 +84,7 @@ vxs_library(vxs_diagnosis
     diagnosis/model/device_record.cc
     diagnosis/model/device_rules.cc
     diagnosis/model/diagnosis.cc
+    diagnosis/model/disabled_rings.cc
     diagnosis/model/evidence.cc
     diagnosis/model/findings.cc
     diagnosis/model/lifecycle.cc

@@ -243,6 +243,32 @@ TEST_F(Health, DisabledHostRingIsReportedUntilReset) {
   EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_host_ring_up 1\n"));
 }
 
+TEST_F(Health, CutOffGuestIsShownEverywhereUntilItReconnects) {
+  start();
+  FakeGuest offender = guest(7);
+  corrupt_ring(offender);
+  ASSERT_EQ(host_->terminate(), 0);
+  host_->restart();
+  const VxsResult status = vxs({"status"});
+  EXPECT_EQ(status.exit_code, 0) << "a guest must not be able to page the operator";
+  EXPECT_THAT(status.out, HasSubstr("! 1 guest (dom7) cannot use Xenstore"));
+  const auto has_reason = HasSubstr("ring disabled by the daemon after invalid ring indices");
+  EXPECT_THAT(vxs({"log", "dom7"}).out, has_reason);
+  EXPECT_THAT(vxs({"why", "dom7", "--json"}).out, HasSubstr("ring_disabled"));
+  const std::string report = host_->dir() + "/report.tar.gz";
+  ASSERT_EQ(vxs({"report", "dom7", "--output", report}).exit_code, 0);
+  EXPECT_THAT(vxs({"-R", report, "why", "dom7", "--json"}).out, has_reason);
+
+  offender.page().set(GuestPage::kConnection, 1);
+  offender.notify();
+  ASSERT_TRUE(offender.wait_for_field(GuestPage::kConnection, 0));
+  expect_healthy();
+  EXPECT_THAT(vxs({"log", "dom7"}).out, HasSubstr("ring reconnected"));
+  const VxsResult why = vxs({"why", "dom7", "--json"});
+  EXPECT_THAT(why.out, HasSubstr("and then reconnected"));
+  EXPECT_THAT(why.out, testing::Not(HasSubstr("ring_disabled")));
+}
+
 TEST_F(Health, HostRingAttachFailureIsReported) {
   start({"--event", "999"});
   EXPECT_THAT(problem_message("host-ring-unserved"),

@@ -1,6 +1,7 @@
 vxs_test(vxs_test
   SOURCES
     diagnosis/device_rules_test.cc
+    diagnosis/disabled_rings_test.cc
     diagnosis/healthy_test.cc
     diagnosis/node_role_test.cc
     diagnosis/scenario.cc

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "store/base/plural.hh"
+#include "tools/vxs/diagnosis/model/disabled_rings.hh"
 #include "tools/vxs/diagnosis/model/evidence.hh"
 #include "tools/vxs/diagnosis/model/permission.hh"
 #include "tools/vxs/diagnosis/model/refusals.hh"
@@ -561,6 +562,7 @@ Diagnosis diagnose(const InstanceHistory& history, std::span<const Finding> stub
   for (Finding& finding : diagnosis.findings) {
     if (finding.hint.empty()) finding.hint = "Read " + toolstack_log(vm);
   }
+  add_disabled_rings(history, diagnosis);
   rank_findings(vm, diagnosis.findings);
   find_phase(diagnosis);
   add_earlier_failures(diagnosis, devices);

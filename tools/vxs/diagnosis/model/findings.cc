@@ -31,14 +31,15 @@ std::string_view name_of(Phase phase) noexcept {
 }
 
 std::string_view name_of(Cause cause) noexcept {
-  return enumerator_name<Cause::kShutdownStalled>(
+  return enumerator_name<Cause::kRingDisabled>(
       cause, "waiting", "history_incomplete", "orphaned_nodes", "toolstack_aborted",
       "toolstack_exited", "migration_failed", "device_model_failed", "console_missing",
       "backend_domain_lost", "quota_exceeded", "permission_denied", "backend_missing",
       "backend_error", "backend_timeout", "hotplug_error", "hotplug_silent", "hotplug_timeout",
       "image_missing", "guest_silent", "guest_crashed", "crash_loop", "guest_shutdown",
       "frontend_error", "frontend_stuck", "frontend_timeout", "disconnected", "unplug_refused",
-      "unplug_timeout", "nodes_removed", "disk_shared", "shutdown_ignored", "shutdown_stalled");
+      "unplug_timeout", "nodes_removed", "disk_shared", "shutdown_ignored", "shutdown_stalled",
+      "ring_disabled");
 }
 
 }  // namespace vxs::diagnosis

@@ -82,6 +82,7 @@ enum class Cause : std::uint8_t {
   kDiskShared,       ///< Another live domain can write to the same disk.
   kShutdownIgnored,  ///< The guest did not acknowledge a request in `control/shutdown`.
   kShutdownStalled,  ///< The guest acknowledged the request but is still running.
+  kRingDisabled,     ///< The daemon has stopped serving the guest's ring.
 };
 
 // These return the stable, machine-readable names, such as "hotplug_error".
