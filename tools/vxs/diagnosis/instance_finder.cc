@@ -19,6 +19,7 @@
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/tree_view.hh"
 #include "store/history/reader/vm.hh"
+#include "store/xen/device.hh"
 #include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
@@ -307,6 +308,7 @@ class InstanceScanner {
       for (const auto& [domid, seq] : after) pending(domid);
       return scan_start_of_excerpt(commit, parsed);
     }
+    if (!parsed.source().has_times()) VXS_TRY(find_unlinked_failures({repository_, parsed.tree}));
     const bool are_all_new = VXS_TRY(reader::ends_all_domains(repository_, parsed));
     for (auto path = after.rbegin(); path != after.rend(); ++path) {
       const auto old = before.find(path->first);
@@ -318,6 +320,29 @@ class InstanceScanner {
       if (selects(domid)) pending(domid).is_vm = true;
     }
     return {};
+  }
+
+  /// Finds the backends in a complete dump whose script has failed, and that have no frontend.
+  Result<void> find_unlinked_failures(const reader::TreeView& tree) {
+    const auto add = [&](const reader::NodeChange& node) {
+      const NodeRole role = diagnosis::classify_node(node.path);
+      if (role.kind != NodeRole::Kind::kBackend || role.key != "hotplug-error") return true;
+      const auto exists = [&](const std::string& path) {
+        return tree.find(path).value_or(std::nullopt).has_value();
+      };
+      const DomId domid = *role.domid;
+      if (selects(domid) && exists(xen::domain_path(domid)) &&
+          !exists(
+              xen::frontend_path(domid, xen::frontend_class(role.device_class), role.device_id))) {
+        pending(domid).location.unlinked_backends.push_back(
+            xen::backend_path(role.host_domid, role.device_class, domid, role.device_id));
+      }
+      return true;
+    };
+    return reader::diff_trees({repository_, {}}, tree, xen::kDomainsPath, add,
+                              [](std::string_view path) {
+                                return diagnosis::classify_node(path).kind != NodeRole::Kind::kNone;
+                              });
   }
 
   /// Emits all remaining VMs, including those of which an excerpt shows only the backends.

@@ -47,7 +47,8 @@ struct InstanceLocation {
   /// The commits that changed its nodes, by the domain whose domain path contains the nodes.
   /// Separate lists keep one guest from displacing the evidence of another.
   std::map<DomId, CommitList> commits{};
-  /// For a dump of a subtree, the backend directories of a VM whose domain path it does not show.
+  /// For a dump, the backend directories whose frontends it may lack. If there are any, the
+  /// evidence about this VM is partial.
   std::vector<std::string> unlinked_backends{};
   const SharedCommits* shared = nullptr;  ///< Valid only during the visit.
 };

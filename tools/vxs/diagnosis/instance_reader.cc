@@ -247,7 +247,8 @@ class InstanceReader {
              (request.path == domain_path_ && !request.implicit);
     });
     history_.is_filtered = source.has(store::Caveat::kFiltered);
-    history_.is_partial = history_.is_filtered || (source.is_excerpt() && !is_created);
+    history_.is_partial = history_.is_filtered || (source.is_excerpt() && !is_created) ||
+                          !location_.unlinked_backends.empty();
     history_.scope = describe_scope(source);
   }
 
