@@ -166,12 +166,13 @@ class Health : public testing::Test {
     return stalled_client;
   }
   /// Checks that `vxs status` reports no problems, except for low disk space, which depends on the
-  /// test machine.
-  void expect_healthy() const {
+  /// test machine, and for `notice`, which must be merely informational.
+  void expect_healthy(const std::string& notice = "") const {
     const VxsResult run = vxs({"status", "--json"});
     EXPECT_EQ(run.exit_code, 0) << run.out << run.err;
     const auto status = nlohmann::json::parse(run.out);
     for (const auto& entry : status.at("problems")) {
+      if (entry.at("problem") == notice && entry.at("severity") == "info") continue;
       EXPECT_THAT(entry.at("problem").get<std::string>(), testing::EndsWith("-disk-low"));
     }
   }
@@ -375,7 +376,7 @@ TEST_F(Health, MisbehavingGuestsAreNotAHostProblem) {
     ASSERT_EQ(dom0.call(support::kWrite, zstrings({path})).error(), "");
   }
   ASSERT_TRUE(eventually([&] { return status_number(dom0, "expired-events") != 0; }));
-  expect_healthy();
+  expect_healthy("guests-cut-off");
 
   // The guest's ring is full, so replies stay queued until the `outstanding` quota throttles it.
   support::Frame request;
@@ -388,7 +389,7 @@ TEST_F(Health, MisbehavingGuestsAreNotAHostProblem) {
     return testing::Value(page.value().entries.at(0).throttle_reasons,
                           testing::Contains("outstanding"));
   }));
-  expect_healthy();
+  expect_healthy("guests-cut-off");
 }
 
 }  // namespace
