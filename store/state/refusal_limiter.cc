@@ -78,6 +78,7 @@ RefusalLimiter::Class& RefusalLimiter::class_of(const RequestRefused& refusal,
                                                                           : Kind::kOtherDenial;
   if (!is_permission_error(refusal.error)) kind = Kind::kOtherError;
   if (!refusal.quota.empty()) kind = Kind::kQuota;
+  if (refusal.request == kRingRequest) kind = Kind::kRing;
   const std::string_view area = area_of(refusal.path);
   for (Class& known : classes_) {
     if (known.kind == kind && known.area == area) return known;

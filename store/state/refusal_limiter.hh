@@ -41,7 +41,8 @@ inline constexpr std::string_view kRingReconnected = "EISCONN";
 
 /// Divides one client's refusals into 20 classes, by their cause (a denied read or removal, another
 /// denial, a quota or another error) and by the area of their path (device, backend, control, error
-/// or any other). Each class has a token bucket, and each record costs a token.
+/// or any other). Disabled rings form one more class, so that failed requests cannot hide them.
+/// Each class has a token bucket, and each record costs a token.
 ///
 /// The more a refusal resembles the recent records of its class, the more tokens it must leave in
 /// the bucket. Polling therefore cannot use the tokens that a different refusal needs. Uses at most
@@ -58,7 +59,7 @@ class RefusalLimiter {
   [[nodiscard]] bool admit(const RequestRefused& refusal, std::int64_t now_us);
 
  private:
-  enum class Kind : std::uint8_t { kReadOrRemoval, kOtherDenial, kQuota, kOtherError };
+  enum class Kind : std::uint8_t { kReadOrRemoval, kOtherDenial, kQuota, kOtherError, kRing };
   /// Each hash covers the request, its error and a part of its path.
   struct Fingerprint {
     std::size_t path = 0;

@@ -61,6 +61,15 @@ TEST_F(Refusals, DisabledRingIsRecordedAtALimitedRateAndAlwaysWithItsEnd) {
                                            "5 OMITTED /local/domain/5 unknown 1"));
 }
 
+TEST_F(Refusals, FailedRequestsCannotHideADisabledRing) {
+  for (char name = 'a'; name <= 'z'; ++name)
+    ASSERT_EQ(read(guest, fmt::format("{}/in.valid", name)), "EINVAL");
+  ASSERT_NE(server.refusals().omitted_count(), 0U);
+  (void)take_refusals();
+  server.disable_ring(guest, protocol::ErrorCode::k2big);
+  EXPECT_THAT(take_refusals(), ElementsAre("5 RING  E2BIG 1"));
+}
+
 TEST_F(Refusals, OnlyRoutineErrorsAreNotRecorded) {
   EXPECT_EQ(read(guest, "missing"), "ENOENT");
   EXPECT_EQ(read(guest, "key secret"), "EINVAL");  // The record ends at the space.
