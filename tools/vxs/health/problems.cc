@@ -308,9 +308,8 @@ class ProblemFinder {
     const auto guests = daemon.cut_off_guests.value_or(client::DomainList());
     if (guests.domids.empty()) return;
     add("guests-cut-off",
-        fmt::format(
-            "{} ({}) cannot use Xenstore: the daemon disabled the ring after a protocol error.",
-            plural(guests.domids.size() + guests.omitted, "guest"), to_text(guests)),
+        fmt::format("{} ({}) cannot use Xenstore: the daemon has disabled the ring.",
+                    plural(guests.domids.size() + guests.omitted, "guest"), to_text(guests)),
         fmt::format("Until it reconnects, such a guest misses new devices and shutdown requests. "
                     "Run 'vxs why dom{}' for the reason, and restart the guest.",
                     guests.domids.front()));

@@ -255,7 +255,8 @@ TEST_F(Health, CutOffGuestIsShownEverywhereUntilItReconnects) {
   EXPECT_THAT(status.out, HasSubstr("! 1 guest (dom7) cannot use Xenstore"));
   const auto has_reason = HasSubstr("ring disabled by the daemon after invalid ring indices");
   EXPECT_THAT(vxs({"log", "dom7"}).out, has_reason);
-  EXPECT_THAT(vxs({"why", "dom7", "--json"}).out, HasSubstr("ring_disabled"));
+  EXPECT_THAT(vxs({"why", "dom7", "--json"}).out,
+              testing::AllOf(HasSubstr("ring_disabled"), testing::Not(HasSubstr("Xenstore now"))));
   const std::string report = host_->dir() + "/report.tar.gz";
   ASSERT_EQ(vxs({"report", "dom7", "--output", report}).exit_code, 0);
   EXPECT_THAT(vxs({"-R", report, "why", "dom7", "--json"}).out, has_reason);
@@ -268,6 +269,19 @@ TEST_F(Health, CutOffGuestIsShownEverywhereUntilItReconnects) {
   const VxsResult why = vxs({"why", "dom7", "--json"});
   EXPECT_THAT(why.out, HasSubstr("and then reconnected"));
   EXPECT_THAT(why.out, testing::Not(HasSubstr("ring_disabled")));
+}
+
+TEST_F(Health, WhyReportsACutOffThatTheHistoryOmitted) {
+  start();
+  FakeGuest offender = guest(7);
+  for (int i = 0; i < 3; ++i) {  // The limit for identical refusals.
+    corrupt_ring(offender);
+    offender.page().set(GuestPage::kConnection, 1);
+    offender.notify();
+    ASSERT_TRUE(offender.wait_for_field(GuestPage::kConnection, 0));
+  }
+  corrupt_ring(offender);
+  EXPECT_THAT(vxs({"why", "dom7", "--json"}).out, HasSubstr("the guest cannot use Xenstore now"));
 }
 
 TEST_F(Health, HostRingAttachFailureIsReported) {

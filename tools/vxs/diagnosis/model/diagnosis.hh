@@ -55,6 +55,8 @@ struct Diagnosis {
   std::vector<Operation> operations;
   /// Facts that caused no failure but may matter, such as a quota hit. Not escaped.
   std::vector<std::string> notes;
+  /// The domains whose rings a finding or a note reports as still disabled.
+  std::set<DomId> cut_off_domains{};
   bool is_restricted = false;  ///< restrict_to() has been called.
 
   /// Drops the other devices, and the findings and operations that do not affect these.

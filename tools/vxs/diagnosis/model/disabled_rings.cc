@@ -108,6 +108,7 @@ void add_disabled_rings(const InstanceHistory& history, Diagnosis& diagnosis) {
       hint += fmt::format(
           ". Restart {} from inside or by force, because it receives no shutdown requests", domain);
     if (!outage.has_ended && !outage.is_uncertain) {
+      diagnosis.cut_off_domains.insert(domid);
       for (Finding& finding : diagnosis.findings) {
         if (!awaits_domain(vm, finding, domid)) continue;
         finding.message += "; " + fact;
