@@ -215,6 +215,8 @@ std::string TreeFilter::filter_watch_log(std::string_view text) {
     const std::string path = unescaped_field(event.path);
     if (!scope_.has_node(path)) return;
     const store::WatchClient& client = event.client;
+    // A watch needs no permission, so any guest can put text of its choice into such a path.
+    if (event.is_watch() && !scope_.has_domain(client.domid)) return;
     store::WatchEvent kept{
         .seq = event.seq,
         .time_us = event.time_us,

@@ -239,6 +239,7 @@ PLANTED: PLANTED
             host.write(path, "VICTIM")
             guest.call(Type.READ, path, check=False)
         guest.call(Type.READ, f"{victim.home}/data/INTRUDER", check=False)
+        guest.call(Type.WATCH, f"{victim.home}/data/INTRUDER", "token")
         guest.call(Type.WRITE, f"data/vchan/{victim.domid}/x", "INTRUDER")
         guest.call(Type.WRITE, f"data/vchan/{guest.domid}/vm", f"/vm/{vm_uuid}")
         guest.call(Type.WRITE, "device/vif/0/backend", f"{victim.home}/backend/vif/{guest.domid}/0")
