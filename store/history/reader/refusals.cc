@@ -6,8 +6,10 @@
 #include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/history/format/refusal.hh"
+#include "store/history/format/report_marks.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/tree_view.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -185,6 +187,11 @@ Result<std::optional<DenyingNode>> find_denying_node(const Repository& repositor
   if (!denial) return std::nullopt;
   auto node = VXS_TRY(find_governing_node({repository, commit.tree}, denial->path));
   if (node.perms.empty()) return std::nullopt;
+  if (node.path != denial->path && is_vm_report(commit.message.boot_id)) {
+    // The node may have existed, unless it belongs to a VM that the report covers.
+    const DomId covered = xen::parse(node.path).domid.value_or(0);
+    if (covered == 0 || xen::parse(denial->path).domid != covered) return std::nullopt;
+  }
   const auto visit = [&](const HistoryCommit& earlier) -> Result<bool> {
     // The permissions differ if the change is in a gap.
     const auto then = VXS_TRY(find_governing_node({repository, earlier.tree}, node.path));

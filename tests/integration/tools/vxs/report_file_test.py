@@ -261,6 +261,8 @@ PLANTED: PLANTED
                     self.vxs("report", f"dom{vm.domid}", "--keep", "/,vm-names", "-o", self.file, source=source)
                     self.assertEqual(set(re.findall(own + b"|" + other, self.contents())), {own})
         self.assertIn("READ /tool/inventory refused", self.vxs("log", "--op", "refused"))
+        denial = json.loads(host.vxs("--json", "log", "--op", "refused", "/tool/inventory").stdout.splitlines()[0])
+        self.assertNotIn("no such node", self.vxs("show", str(denial["seq"])))
         self.assertIn('"conflict"', self.vxs("--json", "log", "--failed"))
 
     def test_standard_names_and_parameters_are_kept_but_no_addresses(self):
