@@ -126,6 +126,14 @@ class ExcerptTest(unittest.TestCase):
         self.assertEqual(status, 1)
         self.assertIn("Could not find bridge", " ".join(vm["summary"] for vm in vms.values()))
 
+    def test_error_left_by_a_detached_device_is_no_failure(self):
+        dump = "".join(read_lines(RECORDINGS / "dumps/oxenstored/healthy.running.f.xz"))
+        domid = re.search(r"/backend/vif/(\d+)/", dump)[1]
+        leftover = f'/local/domain/0/backend/vif/{domid}/9/hotplug-error = "late"\n'
+        home = f"/local/domain/{domid} = "
+        self.assertIn(home, dump)
+        self.assertEqual(diagnose(dump.replace(home, leftover + home), f"dom{domid}")[0], 0)
+
     def test_small_pastes(self):
         front, back = "/local/domain/8/device/vbd/5632", "/local/domain/0/backend/vbd/8/5632"
         frontend = f'{front}/backend = "{back}"\n{front}/state = "{{}}"\n'

@@ -331,12 +331,15 @@ class InstanceScanner {
         return tree.find(path).value_or(std::nullopt).has_value();
       };
       const DomId domid = *role.domid;
-      if (selects(domid) && exists(xen::domain_path(domid)) &&
-          !exists(
-              xen::frontend_path(domid, xen::frontend_class(role.device_class), role.device_id))) {
-        pending(domid).location.unlinked_backends.push_back(
-            xen::backend_path(role.host_domid, role.device_class, domid, role.device_id));
-      }
+      const std::string backend =
+          xen::backend_path(role.host_domid, role.device_class, domid, role.device_id);
+      const std::string frontend =
+          xen::frontend_path(domid, xen::frontend_class(role.device_class), role.device_id);
+      // A script that fails during or after a detach leaves an error, but no online backend.
+      const auto online = tree.find(backend + "/online").value_or(std::nullopt);
+      if (!online || tree.value(*online).value_or("") != "1") return true;
+      if (selects(domid) && exists(xen::domain_path(domid)) && !exists(frontend))
+        pending(domid).location.unlinked_backends.push_back(backend);
       return true;
     };
     return reader::diff_trees({repository_, {}}, tree, xen::kDomainsPath, add,
