@@ -52,10 +52,12 @@ const dayOf = (row) => formatDate(parseTime(row.time));
 /// The description of a shutdown is its `Domain-Event:` trailer, which is a stored format.
 const crashEvents = new Set(['shutdown crash', 'shutdown watchdog']);
 
+const isReconnection = ({ refusal }) => refusal?.request === 'RING' && refusal.error === 'EISCONN';
+
 /// Whether a change is an error report, a refused request or a crash.
 const isFailure = (row) =>
   row.is_error ||
-  row.op === 'refused' ||
+  (row.op === 'refused' && !isReconnection(row)) ||
   (row.op === 'shutdown' && crashEvents.has(row.description));
 
 const describe = ({ op, description }) =>
