@@ -146,7 +146,7 @@ Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
   }
   for (const DomId domid : live.cut_off) {
     const diagnosis::Lifecycle& vm = diagnosis.vm;
-    if (!vm.exists_now(domid) || diagnosis.cut_off_domains.contains(domid)) continue;
+    if (vm.ended_at || !vm.exists_now(domid) || diagnosis.cut_off_domains.contains(domid)) continue;
     diagnosis.notes.push_back(
         fmt::format("{} cannot use Xenstore now, because the daemon has disabled its ring",
                     domid == vm.domid ? "the guest" : vm.label_of(domid)));
