@@ -357,9 +357,11 @@ Result<void> CommitWriter::add_refusal(const StateRecord& record, const RequestR
       .domid = refused.domid,
       .author = refused.domid,
       .is_over_quota = quota_.is_over_quota(refused.domid, refused.incarnation, record.time_us)};
-  const bool is_affordable = !payer.is_over_quota || (quota_.has_reserve(payer.domid) &&
-                                                      is_reserved_path(refused.path, payer.domid));
-  if (is_affordable) return write_refusal(record, refused, payer);
+    const bool is_vital =
+      refused.request == kRingRequest || is_reserved_path(refused.path, payer.domid);
+  if (!payer.is_over_quota || (is_vital && quota_.has_reserve(payer.domid)))
+    return write_refusal(record, refused, payer);
+
   OmittedRefusals& omitted = omitted_refusals_[refused.domid];
   omitted.add(refused, record.time_us);
   if (!omitted.is_due(record.time_us)) return {};
