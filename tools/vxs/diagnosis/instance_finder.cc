@@ -322,11 +322,13 @@ class InstanceScanner {
     return {};
   }
 
-  /// Finds the backends in a complete dump whose script has failed, and that have no frontend.
+  /// Finds dom0's backends in a complete dump whose script has failed, and that have no frontend.
   Result<void> find_unlinked_failures(const reader::TreeView& tree) {
     const auto add = [&](const reader::NodeChange& node) {
       const NodeRole role = diagnosis::classify_node(node.path);
       if (role.kind != NodeRole::Kind::kBackend || role.key != "hotplug-error") return true;
+      if (role.host_domid != 0) return true;  // A driver domain can invent a backend for any VM.
+
       const auto exists = [&](const std::string& path) {
         return tree.find(path).value_or(std::nullopt).has_value();
       };
