@@ -181,6 +181,15 @@ TEST_F(HistoryFairnessTest, ReserveKeepsTheHandshakeAfterAReboot) {
   EXPECT_EQ(recorded(home(6) + "/devices"), "<omitted>");
 }
 
+TEST_F(HistoryFairnessTest, ReserveKeepsACutOff) {
+  boot(5, 1);
+  exhaust_quota();
+  scenario.state(store::RequestRefused{.domid = 5, .request = "RING", .error = "E2BIG"});
+  flush();
+  ASSERT_TRUE(is_over_quota(5));
+  EXPECT_EQ(lines(log("--format=%s --grep=RING.E2BIG main")).size(), 1U);
+}
+
 TEST_F(HistoryFairnessTest, ReserveIsBoundedAcrossReboots) {
   boot(5, 1);
   exhaust_quota();
