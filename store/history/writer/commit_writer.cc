@@ -357,7 +357,7 @@ Result<void> CommitWriter::add_refusal(const StateRecord& record, const RequestR
       .domid = refused.domid,
       .author = refused.domid,
       .is_over_quota = quota_.is_over_quota(refused.domid, refused.incarnation, record.time_us)};
-    const bool is_vital =
+  const bool is_vital =
       refused.request == kRingRequest || is_reserved_path(refused.path, payer.domid);
   if (!payer.is_over_quota || (is_vital && quota_.has_reserve(payer.domid)))
     return write_refusal(record, refused, payer);
