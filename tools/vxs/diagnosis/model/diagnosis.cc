@@ -400,9 +400,10 @@ void Diagnosis::restrict_to(const std::set<std::string>& device_names) {
   const bool is_held_up = std::ranges::any_of(devices, [](const Device& device) {
     return device.outcome == Outcome::kNotReached || device.outcome == Outcome::kWaiting;
   });
-  if (!is_held_up)
-    std::erase_if(findings,
-                  [&](const Finding& finding) { return !device_names.contains(finding.device); });
+  std::erase_if(findings, [&](const Finding& finding) {
+    return !is_held_up && finding.cause != Cause::kRingDisabled &&
+           !device_names.contains(finding.device);
+  });
   // Detaching a failed device repairs the VM, but not the device.
   for (const Device& device : devices) {
     const std::optional<Finding>& failure = device.earlier_failure;

@@ -18,6 +18,13 @@ TEST(DisabledRings, GuestHasFailedUntilItReconnects) {
   EXPECT_THAT(s.diagnose().notes, Contains(HasSubstr("and then reconnected")));
 }
 
+TEST(DisabledRings, AffectsEveryDevice) {
+  Scenario s;
+  Diagnosis diagnosis = s.run().event("refused RING E2BIG").diagnose();
+  diagnosis.restrict_to({"vif0"});
+  EXPECT_THAT(diagnosis.summary(), HasSubstr("cannot use Xenstore"));
+}
+
 TEST(DisabledRings, OutranksTheSilenceThatItCauses) {
   Scenario s;
   s.run().event("refused RING EINVAL").by(kXl).write("control/shutdown", "poweroff").after(600);
