@@ -224,14 +224,22 @@ void add_earlier_failures(Diagnosis& diagnosis, std::span<const DeviceAssessment
   }
 }
 
-/// Error nodes outlive a reconnection, so a snapshot does not show whether one still applies.
-void note_undated_errors(Diagnosis& diagnosis) {
+/// Notes the last error of each driver of a connected device. Not every error closes the device,
+/// and error nodes outlive a reconnection, so a snapshot does not show whether one still applies.
+void note_driver_errors(Diagnosis& diagnosis) {
   for (const Device& device : diagnosis.devices) {
     if (device.outcome != Outcome::kConnected) continue;
-    for (const DeviceStep& step : device.record.steps) {
-      if (step.is_error && step.stamp.is_inferred && step.component == Component::kBackend)
-        diagnosis.notes.push_back(fmt::format("the backend of {} has an error of unknown age: {}",
-                                              device.record.name(), step.text));
+    std::map<std::string_view, const DeviceStep*> last;
+    for (const DeviceStep& step : device.record.steps_before(diagnosis.vm.cutoff.at.seq)) {
+      if (step.is_error && step.component == Component::kBackend) last["backend"] = &step;
+      if (step.is_error && step.component == Component::kFrontend) last["frontend"] = &step;
+    }
+    for (const auto& [side, step] : last) {
+      if (device.earlier_failure && step->stamp.seq <= device.earlier_failure->at.seq) continue;
+      const std::string age =
+          step->stamp.is_inferred ? "of unknown age" : fmt::format("(#{})", step->stamp.seq);
+      diagnosis.notes.push_back(fmt::format("the {} of {} reported an error {}: {}", side,
+                                            device.record.name(), age, step->text));
     }
   }
 }
@@ -567,7 +575,7 @@ Diagnosis diagnose(const InstanceHistory& history, std::span<const Finding> stub
   rank_findings(vm, diagnosis.findings);
   find_phase(diagnosis);
   add_earlier_failures(diagnosis, devices);
-  note_undated_errors(diagnosis);
+  note_driver_errors(diagnosis);
   note_previous_run(diagnosis);
   note_stub_refusals(diagnosis);
   add_notes(diagnosis);

@@ -79,6 +79,13 @@ TEST(FailedDevice, FatalBackendErrorStandsUntilANewHandshake) {
   EXPECT_THAT(vm.diagnose().notes, Contains(HasSubstr("vif0 failed earlier")));
 }
 
+TEST(FailedDevice, ErrorThatDoesNotCloseTheDeviceIsANote) {
+  Scenario vm;
+  vm.run().after(60).by("dom0 kernel").write(kVifBackendError, "22 reading rate");
+  EXPECT_EQ(vm.result(), "healthy");
+  EXPECT_THAT(vm.diagnose().notes, Contains(HasSubstr("22 reading rate")));
+}
+
 TEST(FailedDevice, BackendErrorOfUnknownAgeIsANote) {
   Scenario vm;
   vm.run().gap(60).write(kVifBackendError, "2 reading event-channel");
