@@ -17,7 +17,6 @@
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/exit_code.hh"
-#include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/context/missing.hh"
 #include "tools/vxs/context/since.hh"
 #include "tools/vxs/diagnosis/explanation.hh"
@@ -88,26 +87,6 @@ Result<Instance> find_instance(const Investigator& investigator, const std::stri
                                          " start that fails early may leave no name in Xenstore");
 }
 
-/// Facts from the running daemon. They are notes, because a verdict depends on the history alone.
-struct LiveDomains {
-  std::set<DomId> zombies{};  ///< Released, but still listed by Xen.
-  std::set<DomId> cut_off{};  ///< The record may be omitted, expired or older than a dependent VM.
-};
-
-LiveDomains find_live_domains(const Context& context) {
-  const auto location = context.source.location();
-  const auto& daemon = context.source.daemon();
-  if (!location || !daemon ||
-      !is_same_directory(daemon->history_repository.value_or(""), location->history_dir))
-    return {};
-  const auto domids = [](const std::optional<client::DomainList>& list) {
-    return list ? std::set<DomId>(list->domids.begin(), list->domids.end()) : std::set<DomId>();
-  };
-  LiveDomains live{domids(daemon->zombie_domains), domids(daemon->cut_off_guests)};
-  live.cut_off.merge(domids(daemon->disabled_guests));
-  return live;
-}
-
 std::string zombie_note(const Context& context, std::string_view subject) {
   return with_source(context.common,
                      fmt::format("Xen has not freed {}; run 'vxs status' for advice", subject));
@@ -135,21 +114,13 @@ void account_for_silence(const Context& context, diagnosis::Diagnosis& diagnosis
 
 /// `found_on` is the other host on which a search of the pool has found the VM.
 Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
-                           const WhyOptions& options, const LiveDomains& live,
-                           const std::string& found_on = "") {
+                           const WhyOptions& options, const std::string& found_on = "") {
   Instance instance = VXS_TRY(find_instance(investigator, options.vm));
   diagnosis::Diagnosis& diagnosis = instance.diagnosis;
-  if (live.zombies.contains(diagnosis.vm.domid) && !diagnosis.vm.ended_by_host_reboot) {
+  if (investigator.zombies().contains(diagnosis.vm.domid) && !diagnosis.vm.ended_by_host_reboot) {
     const auto newest = investigator.find(fmt::format("dom{}", diagnosis.vm.domid));
     if (newest && newest->first_seq == instance.first_seq)
       diagnosis.notes.push_back(zombie_note(context, "this domain, so it is a zombie"));
-  }
-  for (const DomId domid : live.cut_off) {
-    const diagnosis::Lifecycle& vm = diagnosis.vm;
-    if (vm.ended_at || !vm.exists_now(domid) || diagnosis.cut_off_domains.contains(domid)) continue;
-    diagnosis.notes.push_back(
-        fmt::format("{} cannot use Xenstore now, because the daemon has disabled its ring",
-                    domid == vm.domid ? "the guest" : vm.label_of(domid)));
   }
   if (!options.device.empty()) {
     const auto devices =
@@ -173,11 +144,11 @@ Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
 }
 
 Result<Verdict> explain_vm_in_pool(Context& context, const Result<Investigator>& local,
-                                   WhyOptions options, const LiveDomains& live) {
+                                   WhyOptions options) {
   const VmSearch search = VXS_TRY(search_pool(context, local, options.vm, options.at));
   if (search.instances.empty()) {
     write_itinerary(context, {}, search);
-    if (local) return explain_vm(context, *local, options, live);  // reports the usual error
+    if (local) return explain_vm(context, *local, options);  // reports the usual error
     if (search.copies.empty()) return tl::unexpected(local.error());
     return not_found(fmt::format("cannot find VM '{}' on the other hosts", options.vm));
   }
@@ -187,12 +158,12 @@ Result<Verdict> explain_vm_in_pool(Context& context, const Result<Investigator>&
   Verdict verdict = Verdict::kUnknown;
   if (subject.copy) {
     const auto explain = [&](Context& remote, const Investigator& investigator) -> Result<void> {
-      verdict = VXS_TRY(explain_vm(remote, investigator, options, {}, subject.host));
+      verdict = VXS_TRY(explain_vm(remote, investigator, options, subject.host));
       return {};
     };
     VXS_TRY(investigate_copy(context, *subject.copy, options.at, explain));
   } else {
-    verdict = VXS_TRY(explain_vm(context, *local, options, live));
+    verdict = VXS_TRY(explain_vm(context, *local, options));
   }
   write_itinerary(context, itinerary, search);
   // The VM is, or may be, on a host whose history does not show it.
@@ -210,7 +181,7 @@ class HostOverview {
         investigator_(investigator),
         at_(std::move(at)) {}
 
-  Result<Verdict> run(const std::string& since_text, bool has_zombies) {
+  Result<Verdict> run(const std::string& since_text) {
     const auto since = VXS_TRY(parse_since(repository_, since_text));
     InstanceQuery query{.after_seq = since.seq, .since_us = since.time_us};
     // Someone who ingests a log wants to know about all of it.
@@ -250,7 +221,7 @@ class HostOverview {
     } else {
       write_summary(since_us);
       VXS_TRY(write_text());
-      if (has_zombies)
+      if (!investigator_.zombies().empty())
         write_wrapped(context_.out, Colour::kYellow,
                       "Note: " + zombie_note(context_, "every destroyed domain") + '.');
       if (!scope.empty()) write_wrapped(context_.out, Colour::kNone, "Scope: " + scope);
@@ -370,12 +341,10 @@ int run(Context& context, const WhyOptions& options) {
   });
   const bool is_pool_wide = should_search_pool(context, options.vm, options.at);
   if (!investigator && !is_pool_wide) return report(context, investigator.error());
-  const auto live = is_current && options.at.empty() ? find_live_domains(context) : LiveDomains();
   const auto verdict = [&] {
-    if (is_pool_wide) return explain_vm_in_pool(context, investigator, options, live);
-    if (!options.vm.empty()) return explain_vm(context, *investigator, options, live);
-    return HostOverview(context, *repository, *investigator, options.at)
-        .run(options.since, !live.zombies.empty());
+    if (is_pool_wide) return explain_vm_in_pool(context, investigator, options);
+    if (!options.vm.empty()) return explain_vm(context, *investigator, options);
+    return HostOverview(context, *repository, *investigator, options.at).run(options.since);
   }();
   if (verdict && options.vm.empty() && !context.json() && is_pool_selected(context)) {
     write_wrapped(context.out, Colour::kYellow,

@@ -16,7 +16,9 @@
 #include "store/xen/device.hh"
 #include "store/xen/paths.hh"
 #include "tools/vxs/context/context.hh"
+#include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/context/suggested_command.hh"
+#include "tools/vxs/diagnosis/model/disabled_rings.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 
 namespace vxs::tools {
@@ -36,7 +38,23 @@ bool is_real_vm(const Lifecycle& vm) {
   return vm.built_at || !vm.name.empty() || !vm.devices.empty();
 }
 
-void add_source_to_hints(const CommonOptions& common, Instance& instance) {
+LiveDomains find_live_domains(const Context& context) {
+  const auto location = context.source.location();
+  const auto& daemon = context.source.daemon();
+  if (!location || !daemon ||
+      !is_same_directory(daemon->history_repository.value_or(""), location->history_dir))
+    return {};
+  const auto domids = [](const std::optional<client::DomainList>& list) {
+    return list ? std::set<DomId>(list->domids.begin(), list->domids.end()) : std::set<DomId>();
+  };
+  LiveDomains live{domids(daemon->zombie_domains), domids(daemon->cut_off_guests)};
+  live.cut_off.merge(domids(daemon->disabled_guests));
+  return live;
+}
+
+/// Adds the parts of a diagnosis that do not come from the history.
+void add_context(const CommonOptions& common, const LiveDomains& live, Instance& instance) {
+  diagnosis::add_unrecorded_rings(live.cut_off, instance.diagnosis);
   for (diagnosis::Finding& finding : instance.diagnosis.findings)
     finding.hint = with_source(common, finding.hint);
 }
@@ -77,8 +95,9 @@ Result<Investigator> Investigator::open(const Context& context,
   const bool is_copy = !common.repository.empty();
   const std::int64_t now_us = unix_time_us();
   const auto at_end = [&] {
-    if (is_copy) return Investigator(common, repository, newest, end_us);
-    if (is_current) return Investigator(common, repository, newest, std::max(end_us, now_us));
+    const auto live = is_current ? find_live_domains(context) : LiveDomains();
+    if (is_copy) return Investigator(common, repository, newest, end_us, live);
+    if (is_current) return Investigator(common, repository, newest, std::max(end_us, now_us), live);
     repository.report_end(end_us);
     return Investigator(common, repository, newest, end_us);
   };
@@ -112,7 +131,7 @@ Result<Instance> Investigator::find(const std::string& vm) const {
             location.first_seq > seq && !(starts_in_snapshot && location.first_seq <= found.to_seq);
         if (is_later) return true;
         result = VXS_TRY(linker.diagnose(location));
-        if (result) add_source_to_hints(*common_, *result);
+        if (result) add_context(*common_, live_, *result);
         return !result;
       }));
   if (result) return *std::move(result);
@@ -127,7 +146,7 @@ Result<void> Investigator::for_each(const InstanceQuery& query,
   return find_instances(
       *repository_, head_, query, [&](const InstanceLocation& location) -> Result<bool> {
         auto instance = VXS_TRY(linker.diagnose(location));
-        if (instance) add_source_to_hints(*common_, *instance);
+        if (instance) add_context(*common_, live_, *instance);
         return instance && is_real_vm(instance->diagnosis.vm) ? visit(*instance) : true;
       });
 }

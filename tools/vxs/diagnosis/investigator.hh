@@ -5,8 +5,10 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <tuple>
+#include <utility>
 #include <vector>
 
 #include "store/base/result.hh"
@@ -42,6 +44,12 @@ class SpanMedians {
   std::map<Key, std::vector<std::int64_t>> samples_;
 };
 
+/// Facts from the running daemon, which its history may lack.
+struct LiveDomains {
+  std::set<DomId> zombies{};  ///< Released, but still listed by Xen.
+  std::set<DomId> cut_off{};  ///< Their rings are disabled.
+};
+
 /// All methods can fail with kIo and kDamaged.
 class Investigator {
  public:
@@ -56,6 +64,8 @@ class Investigator {
   [[nodiscard]] const store::reader::CommitHead& head() const noexcept { return head_; }
   /// The time of the revision, in microseconds since 1970.
   [[nodiscard]] std::int64_t now_us() const noexcept { return now_us_; }
+  /// Empty unless the revision is the present.
+  [[nodiscard]] const std::set<DomId>& zombies() const noexcept { return live_.zombies; }
 
   /// Diagnoses the instance that a VM argument names. Also returns the errors of find_vm().
   [[nodiscard]] Result<Instance> find(const std::string& vm) const;
@@ -74,13 +84,18 @@ class Investigator {
 
  private:
   Investigator(const CommonOptions& common, const store::reader::Repository& repository,
-               const store::reader::CommitHead& head, std::int64_t now_us)
-      : common_(&common), repository_(&repository), head_(head), now_us_(now_us) {}
+               const store::reader::CommitHead& head, std::int64_t now_us, LiveDomains live = {})
+      : common_(&common),
+        repository_(&repository),
+        head_(head),
+        now_us_(now_us),
+        live_(std::move(live)) {}
 
   const CommonOptions* common_;
   const store::reader::Repository* repository_;
   store::reader::CommitHead head_;
   std::int64_t now_us_;
+  LiveDomains live_;
 };
 
 }  // namespace vxs::tools

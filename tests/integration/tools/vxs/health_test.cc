@@ -256,7 +256,7 @@ TEST_F(Health, CutOffGuestIsShownEverywhereUntilItReconnects) {
   const auto has_reason = HasSubstr("ring disabled by the daemon after invalid ring indices");
   EXPECT_THAT(vxs({"log", "dom7"}).out, has_reason);
   EXPECT_THAT(vxs({"why", "dom7", "--json"}).out,
-              testing::AllOf(HasSubstr("ring_disabled"), testing::Not(HasSubstr("Xenstore now"))));
+              testing::AllOf(HasSubstr("ring_disabled"), testing::Not(HasSubstr("unknown time"))));
   const std::string report = host_->dir() + "/report.tar.gz";
   ASSERT_EQ(vxs({"report", "dom7", "--output", report}).exit_code, 0);
   EXPECT_THAT(vxs({"-R", report, "why", "dom7", "--json"}).out, has_reason);
@@ -281,7 +281,8 @@ TEST_F(Health, WhyReportsACutOffThatTheHistoryOmitted) {
     ASSERT_TRUE(offender.wait_for_field(GuestPage::kConnection, 0));
   }
   corrupt_ring(offender);
-  EXPECT_THAT(vxs({"why", "dom7", "--json"}).out, HasSubstr("the guest cannot use Xenstore now"));
+  EXPECT_THAT(vxs({"why", "dom7", "--json"}).out,
+              HasSubstr("disabled by the daemon at an unknown time"));
 }
 
 TEST_F(Health, HostRingAttachFailureIsReported) {

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 #include <map>
-#include <utility>
+#include <vector>
 
 #include "protocol/path.hh"
 #include "store/xen/paths.hh"
@@ -77,13 +77,26 @@ bool awaits_domain(const Lifecycle& vm, const Finding& finding, DomId domid) {
   }
 }
 
-Finding outage_finding(const Lifecycle& vm, const RingOutage& outage, std::string hint) {
+std::string ring_owner(const Lifecycle& vm, DomId domid) {
+  return domid == vm.domid ? "the guest" : vm.label_of(domid);
+}
+
+std::string outage_hint(const Lifecycle& vm, DomId domid) {
+  std::string hint = "Read the daemon's log with 'journalctl -t xenstored'";
+  if (vm.exists_now(domid))
+    hint += fmt::format(
+        ". Restart {} from inside or by force, because it receives no shutdown requests",
+        ring_owner(vm, domid));
+  return hint;
+}
+
+Finding outage_finding(const Lifecycle& vm, const RingOutage& outage) {
   Stamp stamp = outage.since;
   stamp.actor = {.domid = 0, .name = "vxenstored", .is_daemon = true};
   Finding finding{.cause = Cause::kRingDisabled,
                   .headline = vm.ended_at ? "was cut off from Xenstore" : "cannot use Xenstore",
                   .message = outage.description,
-                  .hint = std::move(hint),
+                  .hint = outage_hint(vm, vm.domid),
                   .at = outage.since,
                   .evidence = {{stamp, "ring", "disabled", true}}};
   if (outage.is_uncertain) {
@@ -100,26 +113,43 @@ Finding outage_finding(const Lifecycle& vm, const RingOutage& outage, std::strin
 void add_disabled_rings(const InstanceHistory& history, Diagnosis& diagnosis) {
   const Lifecycle& vm = diagnosis.vm;
   for (const auto& [domid, outage] : find_ring_outages(history, vm.cutoff.at)) {
-    const std::string domain = domid == vm.domid ? "the guest" : vm.label_of(domid);
-    const std::string fact =
-        fmt::format("{} had its {} (#{})", domain, outage.description, outage.since.seq);
-    std::string hint = "Read the daemon's log with 'journalctl -t xenstored'";
-    if (vm.exists_now(domid))
-      hint += fmt::format(
-          ". Restart {} from inside or by force, because it receives no shutdown requests", domain);
+    const std::string fact = fmt::format("{} had its {} (#{})", ring_owner(vm, domid),
+                                         outage.description, outage.since.seq);
     if (!outage.has_ended && !outage.is_uncertain) {
       diagnosis.cut_off_domains.insert(domid);
       for (Finding& finding : diagnosis.findings) {
         if (!awaits_domain(vm, finding, domid)) continue;
         finding.message += "; " + fact;
-        finding.hint = hint;
+        finding.hint = outage_hint(vm, domid);
       }
     }
     if (domid == vm.domid && (!outage.has_ended || outage.is_uncertain)) {
-      diagnosis.findings.push_back(outage_finding(vm, outage, std::move(hint)));
+      diagnosis.findings.push_back(outage_finding(vm, outage));
     } else {
       diagnosis.notes.push_back(fact + (outage.has_ended ? ", and then reconnected" : ""));
     }
+  }
+}
+
+void add_unrecorded_rings(const std::set<DomId>& cut_off, Diagnosis& diagnosis) {
+  const Lifecycle& vm = diagnosis.vm;
+  std::vector<Finding>& findings = diagnosis.findings;
+  for (const DomId domid : cut_off) {
+    if (vm.ended_at || !vm.exists_now(domid) || diagnosis.cut_off_domains.contains(domid)) continue;
+    if (domid != vm.domid) {
+      diagnosis.notes.push_back("the daemon has disabled the ring of " + vm.label_of(domid));
+      continue;
+    }
+    // This replaces an uncertain finding, and outranks everything but an explicit error.
+    std::erase_if(findings, [](const Finding& each) { return each.cause == Cause::kRingDisabled; });
+    const auto position = std::ranges::find_if(findings, [](const Finding& each) {
+      return each.verdict != Verdict::kFailed || each.is_silence;
+    });
+    findings.insert(position, {.cause = Cause::kRingDisabled,
+                               .headline = "cannot use Xenstore",
+                               .message = "ring disabled by the daemon at an unknown time",
+                               .hint = outage_hint(vm, domid),
+                               .at = {.time_us = vm.until_us, .actor = {}, .is_inferred = true}});
   }
 }
 

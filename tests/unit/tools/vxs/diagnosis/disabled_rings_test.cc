@@ -1,4 +1,6 @@
 // Tests the diagnosis of domains whose rings the daemon has disabled.
+#include "tools/vxs/diagnosis/model/disabled_rings.hh"
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -23,6 +25,16 @@ TEST(DisabledRings, AffectsEveryDevice) {
   Diagnosis diagnosis = s.run().event("refused RING E2BIG").diagnose();
   diagnosis.restrict_to({"vif0"});
   EXPECT_THAT(diagnosis.summary(), HasSubstr("cannot use Xenstore"));
+}
+
+TEST(DisabledRings, RingThatOnlyTheDaemonReportsIsAFailure) {
+  Scenario s;
+  Diagnosis diagnosis = s.run().diagnose();
+  diagnosis.vm.anchors[diagnosis.vm.domid].exists_now = true;
+  add_unrecorded_rings({99}, diagnosis);
+  EXPECT_EQ(diagnosis.verdict(), Verdict::kHealthy);
+  add_unrecorded_rings({diagnosis.vm.domid}, diagnosis);
+  EXPECT_EQ(diagnosis.verdict(), Verdict::kFailed);
 }
 
 TEST(DisabledRings, OutranksTheSilenceThatItCauses) {
