@@ -134,6 +134,15 @@ class ExcerptTest(unittest.TestCase):
         self.assertIn(home, dump)
         self.assertEqual(diagnose(dump.replace(home, leftover + home), f"dom{domid}")[0], 0)
 
+        def test_driver_domain_cannot_invent_a_failure(self):
+        dump = "".join(read_lines(RECORDINGS / "dumps/oxenstored/healthy.running.f.xz"))
+        domid = re.search(r"/backend/vif/(\d+)/", dump)[1]
+        home = f"/local/domain/{domid} = "
+        for host, status in (0, 1), (99, 0):
+            backend = f"/local/domain/{host}/backend/vif/{domid}/9"
+            added = f'{backend}/online = "1"\n{backend}/hotplug-error = "no bridge"\n'
+            self.assertEqual(diagnose(dump.replace(home, added + home), f"dom{domid}")[0], status)
+
     def test_small_pastes(self):
         front, back = "/local/domain/8/device/vbd/5632", "/local/domain/0/backend/vbd/8/5632"
         frontend = f'{front}/backend = "{back}"\n{front}/state = "{{}}"\n'

@@ -322,12 +322,11 @@ class InstanceScanner {
     return {};
   }
 
-  /// Finds dom0's backends in a complete dump whose script has failed, and that have no frontend.
+  /// Finds the backends in a complete dump whose script has failed, and that have no frontend.
   Result<void> find_unlinked_failures(const reader::TreeView& tree) {
     const auto add = [&](const reader::NodeChange& node) {
       const NodeRole role = diagnosis::classify_node(node.path);
       if (role.kind != NodeRole::Kind::kBackend || role.key != "hotplug-error") return true;
-      if (role.host_domid != 0) return true;  // A driver domain can invent a backend for any VM.
 
       const auto exists = [&](const std::string& path) {
         return tree.find(path).value_or(std::nullopt).has_value();
@@ -340,6 +339,12 @@ class InstanceScanner {
       // A script that fails during or after a detach leaves an error, but no online backend.
       const auto online = tree.find(backend + "/online").value_or(std::nullopt);
       if (!online || tree.value(*online).value_or("") != "1") return true;
+      // A driver domain can invent a backend, but it cannot remove all of a VM's frontends.
+      if (const auto devices = tree.find(xen::domain_path(domid, "device")).value_or(std::nullopt);
+          devices && role.host_domid != 0) {
+        const auto classes = tree.children(*devices);
+        if (!classes || !classes->empty()) return true;
+      }
       if (selects(domid) && exists(xen::domain_path(domid)) && !exists(frontend))
         pending(domid).location.unlinked_backends.push_back(backend);
       return true;
