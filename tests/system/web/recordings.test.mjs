@@ -71,6 +71,8 @@ async function routeOfMark(group, label) {
 }
 
 const basic = 'vxenstored/basic.fast-export';
+const sample = 'vxenstored/sample.fast-export';
+
 
 testRecording(
   'a missing bridge has the verdict, the evidence and the next step above its waterfall',
@@ -95,14 +97,10 @@ testRecording(
   },
 );
 
-testRecording(
-  'a guest that never started has a neutral mark',
-  'vxenstored/sample.fast-export',
-  async ({ see, show }) => {
-    await show('timeline?vm=db1');
-    await see('.finding.neutral h3', /^–db1 .*the guest had not started/);
-  },
-);
+testRecording('a guest that never started has a neutral mark', sample, async ({ see, show }) => {
+  await show('timeline?vm=db1');
+  await see('.finding.neutral h3', /^–db1 .*the guest had not started/);
+});
 
 testRecording(
   'the bars of a start and a stop are to scale',
@@ -248,7 +246,7 @@ testRecording(
   },
 );
 
-testRecording('the log of a VM has watches only on request', basic, async ({ page, see, show }) => {
+testRecording("a VM's log has watches only on request", sample, async ({ page, see, show }) => {
   await show('log?vm=vm02');
   await see('.log .change', 'hotplug-error');
   assert.equal(await page.locator('.log .change', { hasText: 'unwatch' }).count(), 0);
@@ -258,7 +256,7 @@ testRecording('the log of a VM has watches only on request', basic, async ({ pag
 
 testRecording(
   'Compare and Tree start with content, although the last entry is a refusal',
-  'vxenstored/sample.fast-export',
+  sample,
   async ({ see, show }) => {
     await show('compare');
     await see('.compare .nodes li', 'mtu');

@@ -183,7 +183,7 @@ class SourceChoiceTest(unittest.TestCase):
                         found = re.findall(r"'(vxs (?:\\.|\$'[^']*'|[^'\n])*)'", output)
                         results = (self.expect(line, (0, 1), VXS_REPOSITORY=variable) for line in found)
                         self.assertIn(expected, "".join(results), output)
-            self.expect("vxs why", (1,), "'vxs why vm02@", VXS_REPOSITORY=name)
+            self.expect("vxs why", (1,), "'vxs why vm05@", VXS_REPOSITORY=name)
             self.environment["NAME"] = name
             prefix = json.loads(self.start_web('env VXS_REPOSITORY="$NAME" vxs')("status"))["command_prefix"]
             self.expect(f"cd / && {prefix} vms", text="vm01")
