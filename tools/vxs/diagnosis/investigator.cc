@@ -18,7 +18,7 @@
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/context/suggested_command.hh"
-#include "tools/vxs/diagnosis/model/disabled_rings.hh"
+
 #include "tools/vxs/diagnosis/model/node_role.hh"
 
 namespace vxs::tools {
@@ -54,7 +54,7 @@ LiveDomains find_live_domains(const Context& context) {
 
 /// Adds the parts of a diagnosis that do not come from the history.
 void add_context(const CommonOptions& common, const LiveDomains& live, Instance& instance) {
-  diagnosis::add_unrecorded_rings(live.cut_off, instance.diagnosis);
+  instance.diagnosis.add_unrecorded_rings(live.cut_off);
   for (diagnosis::Finding& finding : instance.diagnosis.findings)
     finding.hint = with_source(common, finding.hint);
 }

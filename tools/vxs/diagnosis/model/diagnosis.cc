@@ -424,6 +424,17 @@ void Diagnosis::restrict_to(const std::set<std::string>& device_names) {
   });
 }
 
+void Diagnosis::add_unrecorded_rings(const std::set<DomId>& cut_off) {
+  for (const DomId domid : cut_off) {
+    if (vm.ended_at || !vm.exists_now(domid) || cut_off_domains.contains(domid)) continue;
+    if (domid == vm.domid) {
+      add_unrecorded_outage(vm, findings);
+    } else {
+      notes.push_back("the daemon has disabled the ring of " + vm.label_of(domid));
+    }
+  }
+}
+
 void Diagnosis::excuse_stub_domain(const Diagnosis* guest) {
   const bool has_guest_failed = guest == nullptr || guest->verdict() >= Verdict::kUnknown;
   for (Finding& finding : std::exchange(findings, {})) {
@@ -571,7 +582,7 @@ Diagnosis diagnose(const InstanceHistory& history, std::span<const Finding> stub
   for (Finding& finding : diagnosis.findings) {
     if (finding.hint.empty()) finding.hint = "Read " + toolstack_log(vm);
   }
-  add_disabled_rings(history, diagnosis);
+  diagnosis.cut_off_domains = add_disabled_rings(history, vm, diagnosis.findings, diagnosis.notes);
   rank_findings(vm, diagnosis.findings);
   find_phase(diagnosis);
   add_earlier_failures(diagnosis, devices);

@@ -61,6 +61,9 @@ struct Diagnosis {
 
   /// Drops the other devices, and the findings and operations that do not affect these.
   void restrict_to(const std::set<std::string>& device_names);
+  /// Adds the rings that are disabled now, unless they are known already. Their records may be
+  /// omitted, expired, or older than the history or a dependent VM.
+  void add_unrecorded_rings(const std::set<DomId>& cut_off);
   /// For a stub domain, drops the findings about devices that it closed cleanly. If `guest` is
   /// given and has not failed, the other failures become notes.
   void excuse_stub_domain(const Diagnosis* guest);

@@ -110,47 +110,41 @@ Finding outage_finding(const Lifecycle& vm, const RingOutage& outage) {
 
 }  // namespace
 
-void add_disabled_rings(const InstanceHistory& history, Diagnosis& diagnosis) {
-  const Lifecycle& vm = diagnosis.vm;
+std::set<DomId> add_disabled_rings(const InstanceHistory& history, const Lifecycle& vm,
+                                   std::vector<Finding>& findings,
+                                   std::vector<std::string>& notes) {
+  std::set<DomId> cut_off;
   for (const auto& [domid, outage] : find_ring_outages(history, vm.cutoff.at)) {
     const std::string fact = fmt::format("{} had its {} (#{})", ring_owner(vm, domid),
                                          outage.description, outage.since.seq);
     if (!outage.has_ended && !outage.is_uncertain) {
-      diagnosis.cut_off_domains.insert(domid);
-      for (Finding& finding : diagnosis.findings) {
+      cut_off.insert(domid);
+      for (Finding& finding : findings) {
         if (!awaits_domain(vm, finding, domid)) continue;
         finding.message += "; " + fact;
         finding.hint = outage_hint(vm, domid);
       }
     }
     if (domid == vm.domid && (!outage.has_ended || outage.is_uncertain)) {
-      diagnosis.findings.push_back(outage_finding(vm, outage));
+      findings.push_back(outage_finding(vm, outage));
     } else {
-      diagnosis.notes.push_back(fact + (outage.has_ended ? ", and then reconnected" : ""));
+      notes.push_back(fact + (outage.has_ended ? ", and then reconnected" : ""));
     }
   }
+  return cut_off;
 }
 
-void add_unrecorded_rings(const std::set<DomId>& cut_off, Diagnosis& diagnosis) {
-  const Lifecycle& vm = diagnosis.vm;
-  std::vector<Finding>& findings = diagnosis.findings;
-  for (const DomId domid : cut_off) {
-    if (vm.ended_at || !vm.exists_now(domid) || diagnosis.cut_off_domains.contains(domid)) continue;
-    if (domid != vm.domid) {
-      diagnosis.notes.push_back("the daemon has disabled the ring of " + vm.label_of(domid));
-      continue;
-    }
-    // This replaces an uncertain finding, and outranks everything but an explicit error.
-    std::erase_if(findings, [](const Finding& each) { return each.cause == Cause::kRingDisabled; });
-    const auto position = std::ranges::find_if(findings, [](const Finding& each) {
-      return each.verdict != Verdict::kFailed || each.is_silence;
-    });
-    findings.insert(position, {.cause = Cause::kRingDisabled,
-                               .headline = "cannot use Xenstore",
-                               .message = "ring disabled by the daemon at an unknown time",
-                               .hint = outage_hint(vm, domid),
-                               .at = {.time_us = vm.until_us, .actor = {}, .is_inferred = true}});
-  }
+void add_unrecorded_outage(const Lifecycle& vm, std::vector<Finding>& findings) {
+  // This replaces an uncertain finding, and outranks everything but an explicit error.
+  std::erase_if(findings, [](const Finding& each) { return each.cause == Cause::kRingDisabled; });
+  const auto position = std::ranges::find_if(findings, [](const Finding& each) {
+    return each.verdict != Verdict::kFailed || each.is_silence;
+  });
+  findings.insert(position, {.cause = Cause::kRingDisabled,
+                             .headline = "cannot use Xenstore",
+                             .message = "ring disabled by the daemon at an unknown time",
+                             .hint = outage_hint(vm, vm.domid),
+                             .at = {.time_us = vm.until_us, .actor = {}, .is_inferred = true}});
 }
 
 }  // namespace vxs::diagnosis

@@ -1,5 +1,4 @@
 // Tests the diagnosis of domains whose rings the daemon has disabled.
-#include "tools/vxs/diagnosis/model/disabled_rings.hh"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -31,9 +30,9 @@ TEST(DisabledRings, RingThatOnlyTheDaemonReportsIsAFailure) {
   Scenario s;
   Diagnosis diagnosis = s.run().diagnose();
   diagnosis.vm.anchors[diagnosis.vm.domid].exists_now = true;
-  add_unrecorded_rings({99}, diagnosis);
+  diagnosis.add_unrecorded_rings({99});
   EXPECT_EQ(diagnosis.verdict(), Verdict::kHealthy);
-  add_unrecorded_rings({diagnosis.vm.domid}, diagnosis);
+  diagnosis.add_unrecorded_rings({diagnosis.vm.domid});
   EXPECT_EQ(diagnosis.verdict(), Verdict::kFailed);
 }
 
