@@ -116,20 +116,19 @@ Result<std::string> wait_for_reply(const config::Config& config, pid_t holder,
                                    Clock::time_point deadline, const std::string& acquire_error) {
   const std::string& path = config.socket_path;
   Probe probe;
-    std::optional<pid_t> other_listener;
+  std::optional<pid_t> other_listener;
   bool signalled = false;
   while (matches_config(holder, config)) {
     if (!probe.connection) probe = start_probe(path);
     if (poll_probe(probe)) {
       if (matches_config(probe.listener, config))
         return already_served_message(path, probe.listener);
-            if (std::exchange(other_listener, probe.listener) == probe.listener) {
+      if (std::exchange(other_listener, probe.listener) == probe.listener) {
         return rejected(fmt::format("{}; socket {} is in use by {}", acquire_error, path,
                                     describe_process(probe.listener)));
       }
       // The connection may have outlived the daemon that was listening.
       probe = start_probe(path);
-
     }
     // Never signal the service manager (pid 1), which only stores descriptors on behalf of
     // services.

@@ -90,7 +90,6 @@ auto with_targets_first(const HandoverState& state) {
 }  // namespace
 
 Result<void> check_stock_can_load(daemon::Server& server) {
-  
   if (server.remover().has_dead_domains() || server.lifecycle().needs_rescan())
     return rejected("The nodes of a destroyed domain are still being removed. Try again.");
   for (const auto& [owner, account] : server.accounts().all()) {

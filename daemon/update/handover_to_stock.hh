@@ -26,7 +26,6 @@ namespace vxs::swap {
 /// Fails while a domain is being created or removed. C xenstored aborts if the owner of a node has
 /// no ring in the state stream; version 4.17 does so in its own live update too. Changes
 /// nothing, because the events of a change could no longer be sent once the daemon is quiesced.
-
 [[nodiscard]] Result<void> check_stock_can_load(daemon::Server& server);
 
 /// Returns a C xenstored command line that matches `config` and `quotas` as closely as possible. It

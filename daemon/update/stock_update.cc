@@ -128,7 +128,7 @@ std::string StockUpdate::hand_over() {
       supervisor::file_identity(status) != identity_) {
     return "The file has changed since it was validated. Try again.";
   }
-    deps_.server.lifecycle().rescan();
+  deps_.server.lifecycle().rescan();
   if (const auto checked = swap::check_stock_can_load(deps_.server); !checked)
     return checked.error().text();
   // The event channel ports stay bound only while a descriptor for their handle remains open.

@@ -205,12 +205,10 @@ inline constexpr std::string_view kPublicPrograms =
     "bash block block-drbd block-dummy block-enbd block-iscsi block-nbd block-tap dash init "
     "libvirtd python python3 qemu-dm qemu-system-i38 qemu-system-x86 sh squeezed sshd sudo systemd "
     "systemd-udevd tapback tapdisk unknown vchan-socket-pr vif vif-bridge vif-nat vif-openvswitch "
-        "vif-real vif-route virtxend vscsi vxenstored vxs xapi xcp-rrdd xen-init-dom0 "
+    "vif-real vif-route virtxend vscsi vxenstored vxs xapi xcp-rrdd xen-init-dom0 "
     "xen-qemu-system xenconsoled xenguest xenopsd xenopsd-xc xenstore xenstore-chmod "
     "xenstore-exists xenstore-list xenstore-ls xenstore-read xenstore-rm xenstore-watch "
-    "xenstore-write xl";"vif-route virtxend vscsi vxenstored vxs xapi xcp-rrdd xen-init-dom0 xenconsoled xenguest "
-    "xenopsd xenopsd-xc xenstore xenstore-chmod xenstore-exists xenstore-list xenstore-ls "
-    "xenstore-read xenstore-rm xenstore-watch xenstore-write xl";
+    "xenstore-write xl";
 /// Readers recognise other programs by these prefixes, so their placeholders keep them.
 inline constexpr std::string_view kPublicProgramPrefixes =
     "libvirtd qemu virtxend xenopsd xenstore";

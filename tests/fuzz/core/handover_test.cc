@@ -78,7 +78,7 @@ TEST(CorpusHandover, StockDaemonLoadsEveryStateThatIsOffered) {
     const std::string text = support::contents(entry.path());
     run_steps(std::vector<unsigned char>(text.begin(), text.end()), [&](Host& host) {
       host.cancel_crash();
-            host.daemon().server().lifecycle().rescan();
+      host.daemon().server().lifecycle().rescan();
       if (!swap::check_stock_can_load(host.daemon().server())) {
         ++refused;
         return;

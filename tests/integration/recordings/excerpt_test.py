@@ -134,7 +134,7 @@ class ExcerptTest(unittest.TestCase):
         self.assertIn(home, dump)
         self.assertEqual(diagnose(dump.replace(home, leftover + home), f"dom{domid}")[0], 0)
 
-        def test_driver_domain_cannot_invent_a_failure(self):
+    def test_driver_domain_cannot_invent_a_failure(self):
         dump = "".join(read_lines(RECORDINGS / "dumps/oxenstored/healthy.running.f.xz"))
         domid = re.search(r"/backend/vif/(\d+)/", dump)[1]
         home = f"/local/domain/{domid} = "

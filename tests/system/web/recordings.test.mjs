@@ -73,7 +73,6 @@ async function routeOfMark(group, label) {
 const basic = 'vxenstored/basic.fast-export';
 const sample = 'vxenstored/sample.fast-export';
 
-
 testRecording(
   'a missing bridge has the verdict, the evidence and the next step above its waterfall',
   basic,

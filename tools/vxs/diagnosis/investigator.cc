@@ -18,7 +18,6 @@
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/context/suggested_command.hh"
-
 #include "tools/vxs/diagnosis/model/node_role.hh"
 
 namespace vxs::tools {

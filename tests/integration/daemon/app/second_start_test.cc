@@ -165,13 +165,13 @@ TEST_F(SecondStart, Bug_I8_SucceedsAfterDaemonFilesWereRemoved) {
       {"pid"}, {".vxenstored/journal", "socket", ".vxenstored/socket.lock"}, {"state"}};
   for (const auto& files : removed) {
     SCOPED_TRACE(files.front());
-        const pid_t old_daemon = first_.daemon_pid();  // It restarts if its journal is removed.
+    const pid_t old_daemon = first_.daemon_pid();  // It restarts if its journal is removed.
     for (const auto& file : files) support::remove_busy_directory(first_.dir() + "/" + file);
     const auto second = start_second_daemon(first_, {});
     EXPECT_EQ(second.status, 0) << second.text;
     // A rebound socket reports the daemon's pid until it has been passed to the supervisor.
     EXPECT_THAT(second.text, testing::AnyOf(HasSubstr(format_pid(first_.supervisor_pid())),
-                                                                                        HasSubstr(format_pid(old_daemon)),
+                                            HasSubstr(format_pid(old_daemon)),
                                             HasSubstr(format_pid(first_.daemon_pid()))));
     EXPECT_EQ(client_.call(support::kRead, zstrings({"/"})).error(), "");
   }

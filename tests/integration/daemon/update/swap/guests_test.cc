@@ -13,7 +13,6 @@
 #include "tests/integration/daemon/update/swap/swap_fixture.hh"
 #include "tests/support/processes.hh"
 
-
 namespace vxs::test {
 namespace {
 
@@ -43,7 +42,7 @@ class GuestsDuringSwap : public SwapFixture, public testing::WithParamInterface<
     if (GetParam() == Direction::kToVxenstored || HasFatalFailure()) return;
     ASSERT_EQ(::kill(daemon_pid(), SIGKILL), 0);
   }
-    pid_t history_pid() const {
+  pid_t history_pid() const {
     pid_t found = 0;
     const auto find = [&] {
       for (const pid_t child : support::children_of(pid())) {
@@ -256,7 +255,7 @@ TEST_P(GuestsDuringSwap, F7_GuestDestroyedDuringSwapIsReleasedOnce) {
   ASSERT_EQ(control(requester, {"-f", GetParam() == Direction::kToStock ? stock_binary()
                                                                         : vxenstored_binary()}),
             "OK");
-    // After its last flush, vxenstored waits 200 ms for a history process that does not respond.
+  // After its last flush, vxenstored waits 200 ms for a history process that does not respond.
   const bool is_delayed = GetParam() == Direction::kToStock;
   if (is_delayed) support::stop_process(history_pid());
   requester.send({.type = support::kControl,
@@ -266,7 +265,6 @@ TEST_P(GuestsDuringSwap, F7_GuestDestroyedDuringSwapIsReleasedOnce) {
   const auto early_reply = requester.receive(is_delayed ? 100ms : 0ms);
   machine().destroy(3);
   EXPECT_EQ((early_reply ? *early_reply : requester.reply()).payload, zstrings({"OK"}));
-
   EXPECT_TRUE(machine().wait_until_gone(3));
   dom0.wait_for_event();
   EXPECT_THAT(dom0.drain(100ms), ElementsAre(kReleased));

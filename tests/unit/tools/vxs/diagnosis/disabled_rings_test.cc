@@ -1,5 +1,4 @@
 // Tests the diagnosis of domains whose rings the daemon has disabled.
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
