@@ -130,7 +130,9 @@ TEST(HealthyVm, ErrorsAndRefusalsAreHarmlessIfDeviceConnects) {
   vm.create().add_vif().refuse({"WRITE", "E2BIG", "/local/domain/5/data/x", "node-size", 2048});
   vm.by_guest().write("error/device/vif/0/error", "2 reading feature-x");
   EXPECT_EQ(state_of(vm.connect_vif()), "healthy: vif0 connected");
-  EXPECT_THAT(vm.diagnose().notes, testing::ElementsAre(testing::HasSubstr("node-size")));
+  EXPECT_THAT(vm.diagnose().notes,
+              testing::UnorderedElementsAre(testing::HasSubstr("2 reading feature-x"),
+                                            testing::HasSubstr("node-size")));
 }
 
 TEST(HealthyVm, OrphanedNodesReplacedByToolstackAreIgnored) {
