@@ -52,7 +52,7 @@ void Acceptor::accept(int listener, Channel& daemon) {
   VXS_CRASH_POINT("supervisor-accepting");
   backoff_ = std::chrono::milliseconds(0);
   const std::string name = client_name(next_client_++);
-  kept_.keep(name, std::move(client));
+  kept_.keep_new_client(name, std::move(client));
   daemon.queue(Message{.type = MessageType::kAccepted, .name = name});
   VXS_CRASH_POINT("supervisor-accepted");
 }

@@ -75,6 +75,11 @@ void KeptDescriptors::keep(const std::string& name, Descriptor fd) {
   if (name.starts_with(kListenPrefix)) find_listeners();
 }
 
+void KeptDescriptors::keep_new_client(const std::string& name, Descriptor fd) {
+  kept_.emplace(name, std::move(fd));
+  manager_.store_later(name);
+}
+
 bool KeptDescriptors::release(const std::string& name) {
   const auto released = kept_.extract(name);
   if (!released) return false;

@@ -27,6 +27,8 @@ class KeptDescriptors {
   void adopt_stored(std::vector<KeptDescriptor> passed);
   /// Adds a descriptor, replacing any existing one with the same name.
   void keep(const std::string& name, Descriptor fd);
+  /// Adds a client that has just been accepted. The service manager receives it after kStoreDelay.
+  void keep_new_client(const std::string& name, Descriptor fd);
   /// Closes a descriptor. Returns false if the name is unknown.
   bool release(const std::string& name);
 

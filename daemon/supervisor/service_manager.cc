@@ -115,6 +115,14 @@ void ServiceManager::store(const std::string& name) {
   if (is_managed()) queue_.push_back({Notification::Kind::kStore, name});
 }
 
+void ServiceManager::store_later(const std::string& name) {
+  if (is_managed()) delayed_.push_back({std::chrono::steady_clock::now() + kStoreDelay, name});
+}
+
+void ServiceManager::store_delayed() {
+  for (; !delayed_.empty(); delayed_.pop_front()) store(delayed_.front().name);
+}
+
 void ServiceManager::store_again(const std::string& name) {
   std::erase_if(queue_, [&](const Notification& notification) {
     return notification.kind == Notification::Kind::kStore && notification.text == name;
@@ -148,6 +156,12 @@ bool ServiceManager::connect() {
 }
 
 void ServiceManager::send_pending(const FindDescriptor& find) {
+  for (; !delayed_.empty(); delayed_.pop_front()) {
+    const auto& [due, name] = delayed_.front();
+    if (find(name) < 0) continue;  // A released descriptor must not cause a wake-up.
+    if (due > std::chrono::steady_clock::now()) break;
+    store(name);
+  }
   if (queue_.empty() || !connect()) return;
   for (; !queue_.empty(); queue_.pop_front()) {
     const Notification& notification = queue_.front();
@@ -187,6 +201,7 @@ void ServiceManager::send_pending(const FindDescriptor& find) {
 bool ServiceManager::send_all(const FindDescriptor& find, std::chrono::milliseconds timeout) {
   using Clock = std::chrono::steady_clock;
   const auto deadline = Clock::now() + timeout;
+  store_delayed();
   for (send_pending(find); has_pending(); send_pending(find)) {
     const auto remaining = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now());
     if (remaining.count() <= 0) return false;

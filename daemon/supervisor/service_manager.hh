@@ -19,6 +19,10 @@ namespace vxs::supervisor {
 /// Restart=.
 inline constexpr const char* kManagedVariable = "VXENSTORED_MANAGED";
 
+/// The age at which a client enters the descriptor store. Most clients disconnect sooner, and
+/// storing one costs more than serving it: systemd 257 clones itself to close each descriptor.
+inline constexpr std::chrono::milliseconds kStoreDelay{100};
+
 /// Sends notifications to the service manager over a non-blocking socket. Messages that cannot be
 /// sent immediately are queued in order. The queue is bounded by a few messages per descriptor.
 /// Nothing is sent if NOTIFY_SOCKET is unset. Not thread-safe.
@@ -60,6 +64,16 @@ class ServiceManager {
   /// otherwise drop a descriptor whose peer has hung up, and the daemon would never see the
   /// disconnection. Does nothing unless is_managed().
   void store(const std::string& name);
+  /// Like store(), but takes effect after kStoreDelay, and only if the descriptor is still open.
+  void store_later(const std::string& name);
+  /// Queues every descriptor that store_later() has delayed.
+  void store_delayed();
+  /// Returns when send_pending() is next due for a delayed descriptor, if there is one.
+  [[nodiscard]] std::optional<std::chrono::steady_clock::time_point> next_store() const noexcept {
+    if (delayed_.empty()) return std::nullopt;
+    return delayed_.front().due;
+  }
+  [[nodiscard]] bool is_stored(const std::string& name) const { return stored_.contains(name); }
   /// Stores a descriptor after all queued messages, even if it has been stored or queued before.
   void store_again(const std::string& name);
   /// Queues FDSTOREREMOVE=1 if the descriptor is in the store.
@@ -76,13 +90,18 @@ class ServiceManager {
   /// Sends as many queued messages as possible. Reconnects if necessary, because the service
   /// manager can be briefly unavailable.
   void send_pending(const FindDescriptor& find);
-  /// Blocks until the queue is empty. Returns false if `timeout` expires first.
+  /// Blocks until all messages are sent, including the delayed descriptors. Returns false if
+  /// `timeout` expires first.
   [[nodiscard]] bool send_all(const FindDescriptor& find, std::chrono::milliseconds timeout);
 
  private:
   struct Notification {
     enum class Kind : std::uint8_t { kState, kStore, kRemove } kind;
     std::string text;  ///< The state string or the descriptor name.
+  };
+  struct DelayedStore {
+    std::chrono::steady_clock::time_point due;
+    std::string name;
   };
   bool connect();
   void receive_stored(std::vector<KeptDescriptor>& passed);
@@ -93,7 +112,8 @@ class ServiceManager {
   std::chrono::steady_clock::time_point next_heartbeat_{};
   Descriptor socket_;
   std::deque<Notification> queue_;
-  std::set<std::string> stored_;  ///< Names in the service manager's descriptor store.
+  std::deque<DelayedStore> delayed_;  ///< Oldest first.
+  std::set<std::string> stored_;      ///< Names in the service manager's descriptor store.
 };
 
 }  // namespace vxs::supervisor

@@ -58,12 +58,6 @@ constexpr int kMessagesPerIteration = 64;
 /// has the same RLIMIT_NOFILE and must be able to receive every kept descriptor.
 constexpr std::uint64_t kReservedDescriptors = 256;
 
-bool has_connected_client(const KeptDescriptors& kept) {
-  return std::ranges::any_of(kept.all(), [](const auto& entry) {
-    return entry.first.starts_with(kClientPrefix) && is_connected(entry.second);
-  });
-}
-
 std::string crash_cause(std::optional<int> wait_status) {
   // sigabbrev_np() would need glibc 2.32.
   constexpr std::pair<int, const char*> kNames[] = {
@@ -82,6 +76,8 @@ std::string crash_cause(std::optional<int> wait_status) {
 constexpr int kMaxShutdownRestarts = 3;
 /// How long a hot swap waits for a busy service manager.
 constexpr std::chrono::seconds kManagerTimeout{2};
+/// How long an exit waits for it. Clients that it has not received by then are disconnected.
+constexpr std::chrono::seconds kManagerExitTimeout{10};
 
 }  // namespace
 
@@ -166,17 +162,21 @@ int Supervisor::run() {
   mark_running();
   if (!child_) start_child();
   while (!exit_code_) run_once();
-  if (stopping_ && manager_.is_managed() && !stop_requested_) {
-    exit_code_ = kRestartExitCode;  // Has no effect if systemd itself is stopping the unit.
-  } else if (has_connected_client(kept_)) {
-    record_disconnect(process::kStopCause);
+  const bool restarts = stopping_ && manager_.is_managed() && !stop_requested_;
+  (void)manager_.send_all([this](const std::string& name) { return kept_.find(name); },
+                          restarts ? kManagerExitTimeout : 0s);
+  const auto is_lost_client = [&](const auto& entry) {
+    return entry.first.starts_with(kClientPrefix) &&
+           !(restarts && manager_.is_stored(entry.first)) && is_connected(entry.second);
+  };
+  if (std::ranges::any_of(kept_.all(), is_lost_client)) {
+    record_disconnect(restarts ? "vxenstored was restarted while systemd was not responding"
+                               : process::kStopCause);
   }
   clear_running_marker();
   process::remove_emptied_pid_file(kept_.find(process::kPidFileLock));  // after a failed start
-  // Make a final attempt to send the queued notifications. Descriptors that are already in the
-  // service manager's store remain there.
-  manager_.send_pending([this](const std::string& name) { return kept_.find(name); });
-  return *exit_code_;
+  // kRestartExitCode has no effect if systemd itself is stopping the unit.
+  return restarts ? kRestartExitCode : *exit_code_;
 }
 
 // --- Daemon lifecycle --------------------------------------------------------
@@ -527,7 +527,7 @@ int Supervisor::poll_timeout(Clock::time_point now) const {
   if (manager_.has_pending()) next = std::min(next, now + kManagerRetryDelay);
   for (const Deadline& deadline :
        {restart_at_, watchdog_.deadline(), acceptor_.retry_at(), selector_.trial_deadline(),
-        manager_.next_heartbeat(), receive_at_, repeat_stop_at_}) {
+        manager_.next_heartbeat(), manager_.next_store(), receive_at_, repeat_stop_at_}) {
     if (deadline) next = std::min(next, *deadline);
   }
   // Round up, because waking just before the deadline would cause a busy loop.
@@ -537,8 +537,8 @@ int Supervisor::poll_timeout(Clock::time_point now) const {
 
 /// Runs one loop iteration. Messages from the daemon are always handled before its exit.
 void Supervisor::run_once() {
-  // Send to the service manager first, so that it stores each descriptor before the daemon receives
-  // it.
+  // After a re-exec, the new supervisor assumes that every descriptor is stored.
+  if (reexec_channel_) manager_.store_delayed();
   manager_.send_pending([this](const std::string& name) { return kept_.find(name); });
   channel_.send_pending([this](const std::string& name) {
     VXS_CRASH_POINT("supervisor-sending-fd");
@@ -706,7 +706,8 @@ void Supervisor::hand_over() {
     for (const auto& [name, fd] : kept_.all()) manager_.remove(name);
     manager_.notify("WATCHDOG_USEC=0");
     if (manager_.is_managed()) manager_.notify("STATUS=Switched to " + plan.file);
-    if (!manager_.send_all(find_kept, kManagerTimeout)) {
+    // Descriptors that are still queued or delayed must not enter the store now.
+    if (!manager_.send_all([](const std::string&) { return -1; }, kManagerTimeout)) {
       spdlog::warn(
           "supervisor: cannot clear the descriptor store: the service manager is not responding; "
           "connections that {} closes may stay open until the service stops",
