@@ -26,8 +26,7 @@ class Run:
         self.seed = seed or (random.randrange(1, 2**30) if suite.group == "soak" else 0)
         self.log = log_directory / f"{suite.name}-{time.strftime('%Y%m%d-%H%M%S')}.log"
         variables = {"VXS_BUILD_DIR": build, "VXS_SOURCE_DIR": source, "VXS_SIZE": self.size,
-                     "VXS_SEED": self.seed, "VXS_QUICK": 0,
-                     "VXS_THRESHOLDS": int(suite.group == "perf" and suite.cpus == ALONE)}
+                     "VXS_SEED": self.seed, "VXS_QUICK": 0}
         environment = {name: str(value) for name, value in (os.environ | variables).items() if value != 0}
         limit = 45 + 4 * suite.minutes * max(1, self.size / (suite.size or 1))
         log_directory.mkdir(parents=True, exist_ok=True)

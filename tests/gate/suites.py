@@ -209,11 +209,16 @@ SUITES = [
           'tests/system/xen/start-cost "$build"'),
     Suite("benchmark", "perf", 35, ALONE, "Compare with the stock daemons and 0.4.0, and check the targets",
           'use_old_release; tests/bench/publish "$build"', needs=("old-release",)),
-    Suite("thresholds", "perf", 10, ALONE, "Check the latency limits, and a shutdown after {} writes",
-          """part tests/bench/check_thresholds "$build"
+    Suite("thresholds", "perf", 10, ALONE, "Check delays under attack; time a failover, and a stop after {} writes",
+          """part conformance_test --gtest_filter='*J14_Bad*'
+             part abuse_test --gtest_filter='-MinimalJournal.*:SmallRun.*'
+             part app_crash_test --gtest_filter='DiskFault.*:PreservedDiskFault.*'
+             sized 6000 replication_system_test --gtest_filter='LargeStore.*'
+             sized 500 replication_system_test --gtest_filter='ForwardingWithTls.ForwardedWrite*'
+             part "$build/tests/bench/micro_history" --benchmark_filter='ThreeValueCommits/1000$'
              sized 60 history_process_integration_test --gtest_filter='PublishLatency.*'
-             sized size history_process_integration_test --gtest_filter='Stop.*'""", 1_000_000),
-    Suite("queries", "perf", 6, ALONE, "Check that each vxs query on {} changes takes at most 100 ms of CPU time",
+             sized size history_process_integration_test --gtest_filter='Stop.*:Rotation.*'""", 1_000_000),
+    Suite("queries", "perf", 6, ALONE, "Compare the CPU time of each vxs query on {} changes with Git's",
           "sized size vxs_integration_test --gtest_filter='QueryLatencyTest.*'", 1_000_000),
     Suite("web-ui", "perf", 6, ALONE, "Measure the latency and resource usage of the web UI on {} changes",
           "sized size tests/system/web/run performance", 1_000_000),
