@@ -14,6 +14,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
@@ -290,6 +291,36 @@ std::size_t FakeSystemd::read(std::size_t max) {
     handle(std::string(text.data(), static_cast<std::size_t>(received)), Descriptor(fd));
   }
   return max;
+}
+
+void FakeSystemd::fill_queue() const {
+  sockaddr_un un{};
+  auto* const address = reinterpret_cast<sockaddr*>(&un);
+  socklen_t size = sizeof(un);
+  ::getsockname(socket_.get(), address, &size);
+  for (;;) {
+    // A single sender could run out of buffer space before the queue is full.
+    const Descriptor sender(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+    if (::sendto(sender.get(), "X=1", 3, 0, address, size) >= 0) continue;
+    if (errno == EAGAIN) return;
+    throw std::runtime_error("cannot fill the fake systemd's queue");
+  }
+}
+
+bool FakeSystemd::stores_peer_of(int client) const {
+  // An empty address makes the kernel choose a unique one, unless the socket already has one.
+  sockaddr_un own{.sun_family = AF_UNIX, .sun_path = {}};
+  socklen_t size = sizeof(own);
+  if (::bind(client, reinterpret_cast<sockaddr*>(&own), sizeof(own.sun_family)) != 0 ||
+      ::getsockname(client, reinterpret_cast<sockaddr*>(&own), &size) != 0) {
+    throw std::runtime_error("cannot name the client's socket");
+  }
+  return std::ranges::any_of(store, [&](const auto& entry) {
+    sockaddr_un peer{};
+    socklen_t peer_size = sizeof(peer);
+    return ::getpeername(entry.second.get(), reinterpret_cast<sockaddr*>(&peer), &peer_size) == 0 &&
+           std::memcmp(&peer, &own, size) == 0;
+  });
 }
 
 void FakeSystemd::handle(const std::string& text, Descriptor fd) {

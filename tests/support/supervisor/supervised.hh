@@ -117,6 +117,10 @@ class FakeSystemd {
   [[nodiscard]] std::string address() const { return address_; }
   /// Processes up to `max` pending notifications without blocking, and returns their number.
   std::size_t read(std::size_t max = 1'000'000);
+  /// Fills the socket's queue, so that the supervisor can send nothing until the next read().
+  void fill_queue() const;
+  /// Returns true if the store contains the other end of the connection `client`.
+  [[nodiscard]] bool stores_peer_of(int client) const;
   /// Notifications in order of arrival, excluding those for the descriptor store.
   std::vector<std::string> states;
   /// The descriptor store, by name. An attempt to store a name twice increments `collisions`.

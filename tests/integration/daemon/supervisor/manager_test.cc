@@ -14,6 +14,11 @@
 #include <thread>
 #include <vector>
 
+#include "daemon/process/crash_record.hh"
+#include "daemon/process/signals.hh"
+#include "daemon/supervisor/service_manager.hh"
+#include "daemon/supervisor/supervisor.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/processes.hh"
 #include "tests/support/supervisor/supervised.hh"
 
@@ -255,6 +260,159 @@ TEST_F(SupervisorUnderSystemd, UnresponsiveSystemdDoesNotStallClients) {
   EXPECT_TRUE(wait_for_store_size(302));
   EXPECT_EQ(systemd_.collisions, 0U);
   EXPECT_EQ(systemd_.unknown_removals, 0U);
+}
+
+/// Starts with one client that systemd has stored.
+class YoungClients : public SupervisorUnderSystemd {
+ protected:
+  void SetUp() override {
+    ASSERT_EQ(old_.call(Op::kPing, 1), 1U);
+    ASSERT_TRUE(wait_for_store_size(2));
+  }
+  /// Opens, uses and closes a connection. Returns false if that took too long to count as short.
+  bool connect_briefly() {
+    const auto fds = supervised_.fds_when_idle();
+    const auto start = std::chrono::steady_clock::now();
+    EXPECT_EQ(Client(supervised_.socket()).call(Op::kPing, 1), 1U);
+    EXPECT_TRUE(eventually([&] { return count_open_fds(supervised_.pid()) <= fds; }));
+    support::wait_until_asleep(supervised_.pid());
+    (void)systemd_.read();
+    return std::chrono::steady_clock::now() - start < supervisor::kStoreDelay;
+  }
+  void connect_while_queue_is_full() {
+    systemd_.fill_queue();
+    for (int i = 0; i < 30; ++i)
+      EXPECT_EQ(young_.emplace_back(supervised_.socket()).call(Op::kPing, 1), 1U);
+  }
+  void expect_young_clients_connected() {
+    for (Client& client : young_) ASSERT_EQ(client.call(Op::kPing, 2), 2U);
+  }
+  /// Returns once the daemon has exited and the supervisor is waiting for systemd.
+  void wait_until_blocked(pid_t daemon) {
+    EXPECT_TRUE(eventually([&] { return support::process_state(daemon) == 'X'; }));
+    support::wait_until_asleep(supervised_.pid());
+  }
+  void restart_unit_after_exit() {
+    ASSERT_TRUE(eventually([&] {
+      (void)systemd_.read();
+      return supervised_.wait(milliseconds(0)).has_value();
+    }));
+    EXPECT_EQ(supervised_.wait(), W_EXITCODE(supervisor::kRestartExitCode, 0));
+    (void)systemd_.read();
+    supervised_.fail_with(std::nullopt);
+    supervised_.restart(launch());
+  }
+  [[nodiscard]] std::string disconnects() const {
+    return support::contents(process::disconnect_record_path(supervised_.socket()));
+  }
+
+  Supervised supervised_{launch()};
+  Client old_{supervised_.socket()};
+  std::vector<Client> young_;
+};
+
+TEST_F(YoungClients, ShortConnectionsDoNotReachSystemd) {
+  std::size_t fast = 0;
+  std::size_t slow = 0;
+  ASSERT_TRUE(eventually([&] {
+    ++(connect_briefly() ? fast : slow);
+    return fast == 20;
+  }));
+  // Clients are stored in order, so no earlier one can follow this one.
+  const Client last(supervised_.socket());
+  ASSERT_TRUE(
+      eventually([&] { return systemd_.read() > 0 && systemd_.stores_peer_of(last.fd()); }));
+  EXPECT_EQ(systemd_.store.size(), 3U);
+  EXPECT_LE(systemd_.removed.size(), slow);
+}
+
+TEST_F(YoungClients, ClosedConnectionCausesNoLaterWakeUp) {
+  // An attempt can coincide with an unrelated timer.
+  EXPECT_TRUE(eventually([&] {
+    if (!connect_briefly()) return false;
+    const auto before = support::read_schedstat(supervised_.pid()).cpu_time;
+    // Delay: passes the time at which the client would have been stored.
+    std::this_thread::sleep_for(3 * supervisor::kStoreDelay);
+    return before.count() > 0 && support::read_schedstat(supervised_.pid()).cpu_time == before;
+  }));
+}
+
+TEST_F(YoungClients, IdleSupervisorWakesUpToStoreClient) {
+  // The supervisor's other timers are at least five seconds apart.
+  const support::Stopwatch stopwatch({supervised_.pid()});
+  for (int i = 0; i < 5; ++i) {
+    young_.emplace_back(supervised_.socket());
+    ASSERT_TRUE(wait_for_store_size(2 + young_.size()));
+  }
+  EXPECT_LT(stopwatch.elapsed(), std::chrono::seconds(10));
+}
+
+TEST_F(YoungClients, SurviveDaemonCrashUpdatesAndFailedHotSwap) {
+  const std::pair<Op, std::uint64_t> requests[] = {
+      {Op::kRaise, SIGKILL}, {Op::kUpdate, 0}, {Op::kUpdate, 1}, {Op::kSwap, 0}};
+  for (const auto& [op, value] : requests) {
+    const pid_t daemon = supervised_.daemon();
+    connect_while_queue_is_full();
+    old_.send(op, value);
+    wait_until_blocked(daemon);
+    expect_young_clients_connected();
+    ASSERT_TRUE(wait_for_store_size(2 + young_.size()));
+  }
+  EXPECT_EQ(systemd_.collisions + systemd_.unknown_removals, 0U);
+}
+
+TEST_F(YoungClients, SurviveRestartOfUnitWhileQueueIsFull) {
+  const pid_t daemon = supervised_.daemon();
+  connect_while_queue_is_full();
+  supervised_.signal(SIGTERM);
+  wait_until_blocked(daemon);
+  restart_unit_after_exit();
+  expect_young_clients_connected();
+  EXPECT_EQ(disconnects(), "");
+}
+
+TEST_F(YoungClients, SurviveRestartOfUnitWhoseDaemonCannotStart) {
+  supervised_.fail_with(1);
+  connect_while_queue_is_full();
+  old_.send(Op::kRaise, SIGKILL);
+  ASSERT_TRUE(eventually([&] { return supervised_.starts() >= 2; }));
+  supervised_.signal(SIGTERM);
+  restart_unit_after_exit();
+  expect_young_clients_connected();
+}
+
+TEST_F(YoungClients, FinalStopDoesNotWaitForSystemd) {
+  connect_while_queue_is_full();
+  const support::Stopwatch stopwatch({supervised_.pid()});
+  ASSERT_TRUE(process::request_stop(supervised_.pid()));
+  EXPECT_EQ(supervised_.wait(), 0);
+  EXPECT_LT(stopwatch.elapsed(), std::chrono::seconds(9));
+}
+
+// Regression test: descriptors that were still queued entered the store and were never removed.
+TEST_F(YoungClients, Bug_HotSwapLeavesNoQueuedClientInStore) {
+  const pid_t daemon = supervised_.daemon();
+  connect_while_queue_is_full();
+  // Delay: lets these clients move to the supervisor's queue, unlike the next ones.
+  std::this_thread::sleep_for(supervisor::kStoreDelay);
+  connect_while_queue_is_full();
+  old_.send(Op::kSwap, 1);
+  wait_until_blocked(daemon);
+  ASSERT_TRUE(eventually([&] { return count_notifications("WATCHDOG_USEC=0") == 1; }));
+  ASSERT_EQ(systemd_.store.size(), 0U);
+  for (const Client& client : young_) ASSERT_TRUE(client.closed());
+}
+
+using HungSystemd = YoungClients;
+
+TEST_F(HungSystemd, SupervisorExitsAndRecordsLostClients) {
+  connect_while_queue_is_full();
+  supervised_.signal(SIGTERM);
+  ASSERT_TRUE(supervised_.wait());
+  EXPECT_THAT(disconnects(), testing::HasSubstr("systemd was not responding"));
+  restart_unit_after_exit();
+  EXPECT_TRUE(young_.back().closed());
+  EXPECT_EQ(old_.call(Op::kPing, 2), 2U);
 }
 
 // C xenstored does not use the descriptor store, and a client would not see its connection close

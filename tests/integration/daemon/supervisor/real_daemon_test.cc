@@ -78,16 +78,22 @@ class RealDaemonUnderSystemd : public ::testing::Test {
       return conn != nullptr;
     }));
     EXPECT_EQ(conn->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
-    // The reply above proves that systemd's notification has arrived: the supervisor notifies
-    // systemd of a new connection before it notifies the daemon, and systemd's queue was empty.
     // At the first start, the daemon may reply before its session area has reached the store.
     EXPECT_TRUE(eventually([&] {
       (void)systemd_.read();
       return !supervised_ || !is_managed ||
-             (systemd_.store.contains("wire-area") &&
-              std::ranges::any_of(std::views::keys(systemd_.store), is_client));
+             (systemd_.store.contains("wire-area") && systemd_.stores_peer_of(conn->fd()));
     }));
     return conn;
+  }
+  /// Acts like `systemctl kill`, and returns the supervisor's wait status.
+  std::optional<int> stop_unit() {
+    supervised_->signal(SIGTERM);
+    (void)eventually([&] {
+      (void)systemd_.read();  // The supervisor waits for this before it exits.
+      return supervised_->wait(milliseconds(0)).has_value();
+    });
+    return supervised_->wait(milliseconds(0));
   }
   /// Makes the supervisor reach the crash point `point`. Does not wait for replies to the requests
   /// that it sends.
@@ -150,8 +156,7 @@ TEST_F(RealDaemonUnderSystemd, I9_OnlyStopRequestEndsService) {
     ASSERT_TRUE(supervised_->wait_for_log("supervisor: ignoring signal " + number));
   }
 
-  supervised_->signal(SIGTERM);  // As from `systemctl kill`.
-  ASSERT_EQ(supervised_->wait(), W_EXITCODE(supervisor::kRestartExitCode, 0));
+  ASSERT_EQ(stop_unit(), W_EXITCODE(supervisor::kRestartExitCode, 0));
   (void)systemd_.read();
   supervised_->restart(launch());
   EXPECT_EQ(conn->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
@@ -161,6 +166,21 @@ TEST_F(RealDaemonUnderSystemd, I9_OnlyStopRequestEndsService) {
   ASSERT_TRUE(process::request_stop(supervised_->pid()));
   EXPECT_EQ(supervised_->wait(), 0);
   EXPECT_TRUE(std::filesystem::exists(process::disconnect_record_path(socket())));
+}
+
+TEST_F(RealDaemonUnderSystemd, SupervisorCrashClosesOnlyUnstoredClientAndKeepsItsWrites) {
+  supervised_ = std::make_unique<Supervised>(launch());
+  const auto old = client();
+  systemd_.fill_queue();  // The next client stays out of the store, however slow the test is.
+  WireClient young(socket());
+  ASSERT_EQ(young.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
+  ASSERT_EQ(write(young, "/a", "acknowledged"), "");
+  ASSERT_EQ(write(young, "/a", "uncommitted", support::begin(young)), "");
+  (void)young.drain();
+  supervised_->restart(launch());
+  EXPECT_TRUE(young.closed_by_peer(kDefaultTimeout));
+  EXPECT_EQ(read(*old, "/a"), "acknowledged");
+  EXPECT_EQ(write(*client(), "/a", "later"), "");
 }
 
 TEST_F(RealDaemonUnderSystemd, LostJournalOrSessionAreaIsRecordedAsDisconnect) {
@@ -173,8 +193,7 @@ TEST_F(RealDaemonUnderSystemd, LostJournalOrSessionAreaIsRecordedAsDisconnect) {
       std::filesystem::remove_all(dir_.path() + "/journal");
       ASSERT_EQ(::kill(daemon, SIGKILL), 0);
     } else {
-      supervised_->signal(SIGTERM);
-      ASSERT_TRUE(supervised_->wait());
+      ASSERT_TRUE(stop_unit());
       (void)systemd_.read();
       ASSERT_EQ(systemd_.store.erase("wire-area"), 1U);
       supervised_->restart(launch());
@@ -444,6 +463,20 @@ TEST_F(ReexecUnderSystemd, H7_StoreTracksConnectsAndDisconnectsAcrossReexec) {
   EXPECT_EQ(read(*new_client, "/a"), "1");
 }
 
+TEST_F(ReexecUnderSystemd, H7_WaitsUntilYoungClientsAreStored) {
+  const auto requester = client();
+  systemd_.fill_queue();
+  WireClient before(socket());
+  ASSERT_EQ(write(before, "/a", "1"), "");
+  update_to("exec " + program_ + " \"$@\"\n", *requester);
+  WireClient after(socket());
+  ASSERT_EQ(read(after, "/a"), "1");
+  ASSERT_TRUE(wait_for_log("resuming after a supervisor re-exec"));
+  (void)systemd_.read();
+  EXPECT_TRUE(systemd_.stores_peer_of(before.fd()));
+  EXPECT_TRUE(systemd_.stores_peer_of(after.fd()));
+}
+
 // Regression test: the new supervisor unblocked the pending signal, which killed it.
 TEST_F(ReexecUnderSystemd, Bug_I9_SurvivesSignalDuringReexec) {
   const auto long_lived = client();
@@ -518,8 +551,7 @@ TEST_F(GuestsUnderSystemd, ServiceRestartIsTransparent) {
     const std::size_t sent = guest.send_some(std::string_view(bytes).substr(0, 900));
     ASSERT_TRUE(guest.wait_for_field(support::GuestPage::kReqCons,
                                      guest.page().get(support::GuestPage::kReqProd)));
-    supervised_->signal(SIGTERM);
-    ASSERT_EQ(supervised_->wait(), W_EXITCODE(supervisor::kRestartExitCode, 0));
+    ASSERT_EQ(stop_unit(), W_EXITCODE(supervisor::kRestartExitCode, 0));
     EXPECT_FALSE(std::filesystem::exists(process::disconnect_record_path(socket())));
     (void)systemd_.read();
     supervised_->restart(with_guests());
