@@ -8,6 +8,10 @@
 #include "tests/bench/host.hh"
 #include "tests/bench/results.hh"
 #include "tests/bench/sample_tree.hh"
+#include "tests/bench/usage.hh"
+#include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
+#include "tests/support/processes.hh"
 
 namespace vxs::bench {
 namespace {
@@ -49,6 +53,28 @@ TEST(Bench, ComparesWithBetterPeerAndTargetsAreInclusive) {
   const Samples samples{{"ours", {12}}, {"c", {30}}, {"ocaml", {8}}};
   EXPECT_FALSE(evaluate(ratio_row({"c", "ocaml"}, 1.5), samples).is_missed());
   EXPECT_TRUE(evaluate(ratio_row({"c", "ocaml"}, 1.49), samples).is_missed());
+}
+
+TEST(Bench, OnlyGatedTargetsCauseFailure) {
+  Samples samples;
+  for (const Row& row : all_rows()) {
+    samples[row.key] = {100};
+    for (const std::string& key : row.references) samples[key] = {1};
+  }
+  std::vector<std::string> failures;
+  for (const Row& row : all_rows()) {
+    if (evaluate(row, samples).is_failure()) failures.push_back(row.name);
+  }
+  EXPECT_THAT(failures, testing::ElementsAre("memory-100", "storm-wall", "agents-c", "agents-ocaml",
+                                             "siblings-retries"));
+}
+
+TEST(Bench, ComparesWithBaselineBelowSameSystemd) {
+  const Samples samples{
+      {"a/ours2/b", {4}}, {"a/baseline/b", {1}}, {"a/baseline2/b", {16}}, {"a/c/b", {2}}};
+  const Outcome outcome = evaluate({"row", "title", "ms", "a/ours2/b", {"a/c/b"}}, samples);
+  EXPECT_EQ(outcome.baseline_value, 8.0);
+  EXPECT_THAT(outcome.baseline_ratios, testing::ElementsAre(0.25));
 }
 
 TEST(Bench, RowHasNoValueIfSampleIsMissing) {
@@ -94,6 +120,26 @@ TEST(Bench, MeasuresSupervisorDaemonAndHistoryProcess) {
   EXPECT_THAT(server.processes(),
               testing::ElementsAre(pid("supervisor-pid"), pid("pid"), pid("history-pid")));
   EXPECT_EQ(server.serving_pid(), pid("pid"));
+}
+
+TEST(Bench, SystemdStoresClientsAndItsCpuTimeIsCounted) {
+  if (!std::filesystem::exists(kInstalledSystemd)) support::missing_package("systemd");
+  if (!PrivateSystemd::is_permitted()) GTEST_SKIP() << "creates a cgroup, which requires root";
+  Server server({.systemd = kInstalledSystemd});
+  const std::string descriptors =
+      "/proc/" + std::to_string(support::children_of(::getpid()).back()) + "/fd";
+  const double before_us = server.cpu().systemd_us;
+  std::vector<Client> clients;
+  while (clients.size() < 100) clients.emplace_back(server.socket_path()).call(read_request("/"));
+  EXPECT_TRUE(support::eventually([&] {
+    return std::ranges::distance(std::filesystem::directory_iterator(descriptors)) > 100;
+  }));
+  server.wait_until_idle();
+  const double unit_us = cpu_us(server.processes());
+  const CpuTime cpu = server.cpu();
+  EXPECT_GT(cpu.systemd_us, before_us);
+  EXPECT_GE(cpu.all_us, unit_us + cpu.systemd_us);
+  EXPECT_EQ(server.root_pid(), std::stoi(server.status("supervisor-pid")));
 }
 
 TEST(Bench, SettlingWaitsForHistory) {

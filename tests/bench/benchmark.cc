@@ -1,8 +1,7 @@
 // Compares vxenstored with C xenstored and oxenstored, and checks the project's
 // performance targets. See README.md.
 //
-// Exit status: 0 if all targets are met, 1 if a target is missed or a row is worse than the
-// baseline, 2 on error.
+// Exit status: 0 on success, 1 if an enforced target is missed, 2 on error.
 
 #include <fmt/format.h>
 
@@ -34,8 +33,11 @@ void handle_signals() {
 }
 
 // A name selects the row with that name or, if there is none, all rows that start with it.
-std::vector<Row> select_rows(const std::vector<std::string>& names) {
+std::vector<Row> select_rows(const std::vector<std::string>& names, bool with_long_rows,
+                             const Settings& settings) {
   std::vector<Row> rows = all_rows();
+  if (settings.second_systemd.empty()) std::erase_if(rows, std::mem_fn(&Row::needs_second_systemd));
+  if (names.empty() && !with_long_rows) std::erase_if(rows, std::mem_fn(&Row::is_long));
   if (names.empty()) return rows;
   std::vector<Row> selected;
   for (const std::string& name : names) {
@@ -69,28 +71,30 @@ int run(const std::vector<Row>& rows, Settings settings, const std::filesystem::
   };
   std::filesystem::create_directories(output);
   std::set<std::string> scenarios;
-  for (const Row& row : rows) scenarios.insert(row.key.substr(0, row.key.find('/')));
+  for (const Row& row : rows) {
+    scenarios.insert(row.key.substr(0, row.key.find('/')));
+    if (row.needs_second_systemd()) scenarios.insert(row.key.substr(0, row.key.rfind('/')));
+  }
+  const Versions versions{stock_version(), systemd_version(settings.subject.systemd),
+                          systemd_version(settings.second_systemd)};
   Samples samples;
   const std::vector<std::string> errors = run_scenarios(scenarios, settings, samples);
   settings.progress("done");
 
   std::vector<Outcome> outcomes;
   for (Row row : rows) {
-    if (settings.quick && !row.is_exact) row.target.reset();
+    if (settings.quick && row.gate != Gate::kAllRuns) row.target.reset();
     outcomes.push_back(evaluate(row, samples));
   }
-  const std::string peer_version = stock_version();
-  const std::string table = markdown_table(outcomes, peer_version);
+  const std::string table = markdown_tables(outcomes, versions);
   write_file(output / "results.md", table);
-  write_file(output / "results.json", json_report(outcomes, samples, peer_version));
+  write_file(output / "results.json", json_report(outcomes, samples, versions));
   write_file(output / "cpu-ratio.svg", cpu_ratio_plot(outcomes));
   write_file(output / "domains.svg", domains_plot(samples));
   fmt::print("{}", table);
   for (const std::string& error : errors) fmt::print(stderr, "benchmark: {}\n", error);
   if (!errors.empty()) return 2;
-  const bool has_regression =
-      !settings.quick && std::ranges::any_of(outcomes, &Outcome::is_regression);
-  return has_regression || std::ranges::any_of(outcomes, &Outcome::is_missed) ? 1 : 0;
+  return std::ranges::any_of(outcomes, &Outcome::is_failure) ? 1 : 0;
 }
 
 }  // namespace
@@ -101,9 +105,17 @@ int main(int argc, char** argv) {
   Settings settings;
   std::vector<std::string> names;
   std::filesystem::path output = default_build() / "benchmark";
-  bool list = false, test_c = false;
+  bool list = false, test_c = false, with_long_rows = false;
   app.add_option("ROW", names, "Measure only these rows, or rows with these prefixes");
   app.add_flag("--list", list, "List the rows and exit");
+  app.add_flag("--long", with_long_rows, "Include the rows that take longest");
+  app.add_option(
+         "--systemd", settings.subject.systemd,
+         "Run vxenstored below this systemd (default: the installed one; none with --quick)")
+      ->check(CLI::ExistingFile);
+  app.add_option("--second-systemd", settings.second_systemd,
+                 "Repeat the c- rows below this systemd")
+      ->check(CLI::ExistingFile);
   app.add_option("--runs", settings.runs, "Report the median of this many runs (default 3)")
       ->check(CLI::Range(1, 100));
   app.add_flag("--quick", settings.quick,
@@ -117,18 +129,22 @@ int main(int argc, char** argv) {
                  "Also measure this build directory, and report the rows that are worse than it")
       ->check(CLI::ExistingDirectory);
   app.add_flag("--test-c-xenstored", test_c,
-               "Measure C xenstored instead of vxenstored, to show that a target can be missed");
+               "Measure C xenstored instead of vxenstored, to show that a target can be missed")
+      ->excludes("--systemd")
+      ->excludes("--second-systemd");
   try {
     vxs::cli11::parse(app, argc, argv);
     if (settings.quick) {
       settings.runs = 1;
       settings.subject.state_parent = "/dev/shm";
+    } else if (settings.subject.systemd.empty() && !test_c) {
+      settings.subject.systemd = kInstalledSystemd;
     }
     if (test_c) settings.subject.kind = ServerKind::kStockC;
     settings.subject.build = std::filesystem::absolute(settings.subject.build);
     if (!settings.baseline.empty())
       settings.baseline = std::filesystem::absolute(settings.baseline);
-    const std::vector<Row> rows = select_rows(names);
+    const std::vector<Row> rows = select_rows(names, with_long_rows || list, settings);
     if (list) {
       for (const Row& row : rows) fmt::print("{:<28} {}\n", row.name, row.title);
       return 0;

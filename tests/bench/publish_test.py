@@ -1,39 +1,48 @@
-"""Checks that `publish` fits the benchmark's rows and the documents that it rewrites."""
-import json
+"""Runs every scenario with small counts, and publishes the results in copies of the documents."""
 import pathlib
+import re
 import runpy
 import shutil
+import subprocess
 import tempfile
 import unittest
 
 from programs import BUILD
 
 PUBLISH = runpy.run_path(str(pathlib.Path(__file__).with_name("publish")))
-DOCUMENTS = ("README.md", "docs/explanation/performance.md")
+DOCUMENTS = ("README.md", "docs/explanation/performance.md", "tests/bench/results.md")
 
 
 class Publish(unittest.TestCase):
-    def test_replaces_figures_and_gives_range_of_both_workloads(self):
-        listed = PUBLISH["output_of"](BUILD / "tests/bench/benchmark", "--list")
-        values = {"vm-start-100": 0.11, "detached-start-100": 0.33}
-        rows = [{"name": name, "value": values.get(name, 1), "measured": 2}
-                for name, *_ in map(str.split, listed.splitlines())]
+    def test_replaces_figures_with_those_of_a_run(self):
         with tempfile.TemporaryDirectory() as directory:
             root = pathlib.Path(directory)
-            (root / "docs/explanation").mkdir(parents=True)
+            (root / "docs/pictures").mkdir(parents=True)
             for name in DOCUMENTS:
+                (root / name).parent.mkdir(parents=True, exist_ok=True)
                 shutil.copyfile(PUBLISH["ROOT"] / name, root / name)
-            (root / "results.json").write_text(json.dumps({"rows": rows}))
-            (root / "results.md").write_text("| table |\n")
+            status = subprocess.call([BUILD / "tests/bench/benchmark", "--quick", "--long", "--output", root])
+            if status == 77:
+                self.skipTest("the benchmark cannot run on this machine")
+            self.assertEqual(status, 0)
             for version in ("first-version", "second-version"):
                 PUBLISH["update_documents"](root, root, version, "old-version")
-            readme, page = ((root / name).read_text() for name in DOCUMENTS)
-        self.assertIn("| VM start, CPU time | 1.00 | 0.11 to 0.33 |", readme)
-        self.assertIn("| table |", page)
-        for text in (readme, page):
+            readme, page, details = ((root / name).read_text() for name in DOCUMENTS)
+        write = re.search(r"\| Latency of a write( \| \S+ µs\S*){3} \|", page)
+        self.assertIn(write[0], readme)
+        self.assertLessEqual(len(page.splitlines()), 45)
+        self.assertIn("`c-vm-start-0`", details)
+        self.assertNotIn("not measured", details)
+        for text in (page, details):
             self.assertIn("second-version", text)
             self.assertNotIn("first-version", text)
 
+    def test_marks_stock_daemon_that_wins(self):
+        medians = {"a/ours/b": 31_400, "a/c/b": 9_140, "a/ocaml/b": 1_200_000}
+        self.assertIn("| Start | 31 ms | **9.1 ms** | 1,200 ms |",
+                      PUBLISH["table"](medians, [("Start", "a", "b", "ms", 1000, True)]))
+
 
 if __name__ == "__main__":
-    unittest.main()
+    result = unittest.main(exit=False).result
+    raise SystemExit(1 if not result.wasSuccessful() else 77 if result.skipped else 0)

@@ -6,11 +6,13 @@
 #include <array>
 #include <cmath>
 #include <nlohmann/json.hpp>
+#include <utility>
 
 namespace vxs::bench {
 
 namespace {
 
+constexpr const char* kAgainstPeer = ", against the peer";
 constexpr const char* kBlue = "#0969da";
 constexpr const char* kOrange = "#bc4c00";
 constexpr const char* kGrey = "#59636e";
@@ -85,8 +87,9 @@ std::string domains_panel(const Samples& samples, double left, const std::string
   for (std::size_t i = 0; i < points.size(); ++i) {
     for (const unsigned domains : kRecordedDomains) {
       const auto value =
-          median(samples, fmt::format("{}-{}/{}/{}", i % 2 == 0 ? "recorded" : "detached-vm",
-                                      domains, kSeries[i / 2].server, quantity));
+          median(samples,
+                 fmt::format("{}-{}/{}/{}", i % 2 == 0 || domains == 0 ? "recorded" : "detached-vm",
+                             domains, kSeries[i / 2].server, quantity));
       if (!value) continue;
       points[i].emplace_back(domains, *value * factor);
       lowest = std::min(lowest, std::floor(std::log10(*value * factor)));
@@ -123,31 +126,42 @@ std::string domains_panel(const Samples& samples, double left, const std::string
 
 }  // namespace
 
-std::string markdown_table(std::span<const Outcome> outcomes, const std::string& peer_version) {
-  std::string table = "Version of C xenstored and oxenstored: " + peer_version + "\n\n";
-  table +=
-      "| Row | Description | Measured | Reference | Ratio | Target | Result | Against the baseline "
-      "|\n"
-      "|---|---|--:|--:|--:|--:|---|---|\n";
+std::string markdown_tables(std::span<const Outcome> outcomes, const Versions& versions) {
+  std::string tables = "Version of C xenstored and oxenstored: " + versions.stock + "\n";
+  std::string heading;
   for (const Outcome& outcome : outcomes) {
     const Row& row = outcome.row;
-    table += fmt::format("| `{}` | {} | {} | {} | {} | {} | {} | {} |\n", row.name, row.title,
-                         with_unit(outcome.measured, row.unit), describe_reference(outcome),
-                         outcome.reference ? rounded(*outcome.value) : "",
-                         row.target ? fmt::format("{:g}", *row.target) : "",
-                         outcome.is_missed() ? "**missed**" : verdict(outcome),
-                         describe_baseline(outcome));
+    const bool is_against_c = row.name.starts_with("c-") || row.needs_second_systemd();
+    const std::string next =
+        fmt::format("Against {}, with {}", is_against_c ? "C xenstored" : "the better stock daemon",
+                    row.needs_second_systemd() ? versions.second_systemd : versions.systemd);
+    if (std::exchange(heading, next) != next) {
+      tables += "\n## " + heading +
+                "\n\n"
+                "| Row | Description | Measured | Reference | Ratio | Target | Result "
+                "| Baseline's ratio | Against the baseline |\n"
+                "|---|---|--:|--:|--:|--:|---|--:|---|\n";
+    }
+    tables += fmt::format("| `{}` | {} | {} | {} | {} | {} | {} | {} | {} |\n", row.name,
+                          row.title.substr(0, row.title.find(kAgainstPeer)),
+                          with_unit(outcome.measured, row.unit), describe_reference(outcome),
+                          outcome.reference ? rounded(*outcome.value) : "",
+                          row.target ? fmt::format("{:g}", *row.target) : "",
+                          outcome.is_failure() ? "**missed**" : verdict(outcome),
+                          with_unit(outcome.baseline_value, ""), describe_baseline(outcome));
   }
-  return table;
+  return tables;
 }
 
 std::string json_report(std::span<const Outcome> outcomes, const Samples& samples,
-                        const std::string& peer_version) {
+                        const Versions& versions) {
   const auto number = [](const std::optional<double>& value) {
     return value ? nlohmann::json(*value) : nlohmann::json();
   };
-  nlohmann::json report{
-      {"rows", nlohmann::json::array()}, {"samples", samples}, {"peer_version", peer_version}};
+  nlohmann::json report{{"rows", nlohmann::json::array()},
+                        {"samples", samples},
+                        {"peer_version", versions.stock},
+                        {"systemd", versions.systemd}};
   for (const Outcome& outcome : outcomes) {
     report["rows"].push_back({{"name", outcome.row.name},
                               {"title", outcome.row.title},
@@ -169,7 +183,8 @@ std::string cpu_ratio_plot(std::span<const Outcome> outcomes) {
   std::string body;
   double y = kTop;
   for (const Outcome& outcome : outcomes) {
-    const std::size_t suffix = outcome.row.title.find(", against the peer");
+    const std::size_t suffix = outcome.row.title.find(kAgainstPeer);
+    if (outcome.row.name.starts_with("latency-")) continue;
     if (!outcome.value || outcome.row.unit != "µs" || suffix == std::string::npos) continue;
     const double length =
         std::clamp(kPixelsPerDoubling * std::log2(*outcome.value), -kMaxLeft, kMaxRight);

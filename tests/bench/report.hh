@@ -8,12 +8,16 @@
 
 namespace vxs::bench {
 
-// `peer_version` is the version of both stock daemons.
-[[nodiscard]] std::string markdown_table(std::span<const Outcome> outcomes,
-                                         const std::string& peer_version);
+struct Versions {
+  std::string stock;                    // Of both stock daemons.
+  std::string systemd, second_systemd;  // Such as "systemd 252" or "no systemd".
+};
+
+[[nodiscard]] std::string markdown_tables(std::span<const Outcome> outcomes,
+                                          const Versions& versions);
 // Also contains every sample.
 [[nodiscard]] std::string json_report(std::span<const Outcome> outcomes, const Samples& samples,
-                                      const std::string& peer_version);
+                                      const Versions& versions);
 
 // The plots are empty strings if the run has no data for them.
 // A bar for each row that compares CPU time with the peer.

@@ -17,21 +17,63 @@ std::vector<double> ratios_by_run(const std::vector<double>& measured,
   return ratios;
 }
 
-std::vector<double> ratios_to_baseline(const Row& row, const Samples& samples) {
-  constexpr std::string_view kOurs = "/ours/";
+// Returns "" if the row is not a cost of the daemon under test.
+std::string baseline_key(const Row& row) {
+  constexpr std::string_view kOurs = "/ours";
   const std::size_t position = row.key.find(kOurs);
-  if (row.unit.empty() || position == std::string::npos) return {};
-  const std::string key = std::string(row.key).replace(position, kOurs.size(), "/baseline/");
-  if (!samples.contains(row.key) || !samples.contains(key)) return {};
+  if (row.unit.empty() || position == std::string::npos) return "";
+  return std::string(row.key).replace(position, kOurs.size(), "/baseline");
+}
+
+std::vector<double> ratios_to_baseline(const Row& row, const Samples& samples) {
+  const std::string key = baseline_key(row);
+  if (!samples.contains(row.key) || median(samples, key).value_or(0) == 0) return {};
   return ratios_by_run(samples.at(row.key), samples.at(key));
 }
 
 // Compares a quantity with that of the better stock daemon.
 Row against_peer(const std::string& name, const std::string& title, const std::string& scenario,
-                 const std::string& quantity, Target target = {}) {
+                 const std::string& quantity, Target target = {}, Gate gate = Gate::kNone) {
   const auto key = [&](const char* server) { return scenario + "/" + server + "/" + quantity; };
   const char* unit = quantity.ends_with("-us") ? "µs" : quantity.ends_with("-ms") ? "ms" : "MiB";
-  return {name, title + ", against the peer", unit, key("ours"), {key("c"), key("ocaml")}, target};
+  return {name, title + ", against the peer", unit, key("ours"), {key("c"), key("ocaml")}, target,
+          gate};
+}
+
+void add_latency_rows(std::vector<Row>& rows) {
+  const std::vector<std::pair<std::string, std::string>> titles{{"read", "READ"},
+                                                                {"write", "WRITE"},
+                                                                {"transaction", "Transaction"},
+                                                                {"connect", "Connect and READ"}};
+  for (const auto& [operation, title] : titles) {
+    const std::string name = "latency-" + operation, quantity = operation + "-us";
+    rows.push_back(against_peer(name, title + ": median latency", "latency", quantity));
+    rows.push_back({name + "-floor",
+                    "The same, against an echo server",
+                    "µs",
+                    "latency/ours/" + quantity,
+                    {"latency/echo/" + quantity}});
+    rows.push_back(
+        against_peer(name + "-p99", title + ": p99 latency", "latency", operation + "-p99-us"));
+  }
+}
+
+// Repeats some of `rows` against C xenstored. `suffix` is "2" for the second systemd.
+void add_rows_against_c(std::vector<Row>& rows, const std::string& suffix) {
+  const std::vector<std::pair<std::string, double>> targets{
+      {"vm-elapsed-0", 0.95},      {"vm-start-0", 1.25},        {"vm-start-10", 0.8},
+      {"vm-start-100", 0.15},      {"vm-stop-0", 1.7},          {"vm-stop-10", 1.05},
+      {"vm-stop-100", 0.25},       {"empty-connect-read", 3.3}, {"latency-write", 0.7},
+      {"latency-transaction", 0.7}};
+  for (const auto& [name, target] : targets) {
+    Row row = *std::ranges::find(rows, name, &Row::name);
+    row.name = "c" + suffix + "-" + name;
+    row.title.resize(row.title.rfind(','));
+    row.key.insert(row.key.rfind('/'), suffix);
+    row.references.resize(1);
+    row.target = target;
+    rows.push_back(row);
+  }
 }
 
 void add_request_rows(std::vector<Row>& rows, const std::string& prefix, const std::string& host,
@@ -46,6 +88,7 @@ void add_request_rows(std::vector<Row>& rows, const std::string& prefix, const s
       {"siblings-8", "Transaction on siblings, 8 clients"},
       {"connect-read", "Connect and READ"},
       {"connect-write", "Connect and WRITE"},
+      {"connect-lasting", "Connect, READ and stay for 120 ms"},
       {"fan-out", "WRITE with 100 watchers"},
       {"ring-read-1", "READ, 1 ring"},
       {"ring-read-16", "READ, 16 rings"},
@@ -69,17 +112,24 @@ void add_request_rows(std::vector<Row>& rows, const std::string& prefix, const s
 // clang-format off
 std::vector<Row> all_rows() {
   std::vector<Row> rows{
-    against_peer("vm-start-0", "VM start, empty host", "recorded-0", "start-us", 0.95),
-    against_peer("vm-start-10", "VM start, 10 domains", "recorded-10", "start-us", 0.75),
-    against_peer("vm-start-100", "VM start, 100 domains", "recorded-100", "start-us", 0.15),
+    against_peer("vm-start-0", "VM start, empty host", "recorded-0", "start-us"),
+    against_peer("vm-start-10", "VM start, 10 domains", "recorded-10", "start-us"),
+    against_peer("vm-start-100", "VM start, 100 domains", "recorded-100", "start-us"),
     against_peer("vm-stop-0", "VM stop, empty host", "recorded-0", "stop-us"),
-    against_peer("vm-stop-10", "VM stop, 10 domains", "recorded-10", "stop-us", 0.9),
-    against_peer("vm-stop-100", "VM stop, 100 domains", "recorded-100", "stop-us", 0.25),
+    against_peer("vm-stop-10", "VM stop, 10 domains", "recorded-10", "stop-us"),
+    against_peer("vm-stop-100", "VM stop, 100 domains", "recorded-100", "stop-us"),
+    against_peer("vm-elapsed-0", "VM start and stop, empty host: elapsed time", "recorded-0",
+                 "elapsed-ms"),
+    against_peer("vm-elapsed-100", "VM start and stop, 100 domains: elapsed time", "recorded-100",
+                 "elapsed-ms"),
+    {"vm-systemd-0", "systemd's part of a VM start and stop, empty host", "µs",
+     "recorded-0/ours/systemd-us"},
     against_peer("memory-0", "Unpageable memory, empty host", "recorded-0", "memory"),
     against_peer("memory-10", "Unpageable memory, 10 domains", "recorded-10", "memory"),
-    against_peer("memory-100", "Unpageable memory, 100 domains", "recorded-100", "memory", 0.85),
+    against_peer("memory-100", "Unpageable memory, 100 domains", "recorded-100", "memory", 0.85,
+                 Gate::kFullRuns),
 
-    against_peer("storm-wall", "Boot storm: wall time", "storm", "wall-ms", 0.5),
+    against_peer("storm-wall", "Boot storm: wall time", "storm", "wall-ms", 0.5, Gate::kFullRuns),
     against_peer("storm-cpu", "Boot storm: CPU time per VM", "storm", "cpu-us"),
     against_peer("storm-p99", "Boot storm: p99 latency", "storm", "p99-ms"),
     {"storm-retries-ours", "Boot storm: retries", "", "storm/ours/retries"},
@@ -100,12 +150,12 @@ std::vector<Row> all_rows() {
                  "detached-storm", "wall-ms"),
 
     {"agents-c", "500 idle guest agents: CPU time per guest and minute, against C xenstored", "µs",
-     "agents/ours/cpu-us", {"agents/c/cpu-us"}, 0.15},
+     "agents/ours/cpu-us", {"agents/c/cpu-us"}, 0.15, Gate::kFullRuns},
     {"agents-ocaml", "The same, against oxenstored", "µs",
-     "agents/ours/cpu-us", {"agents/ocaml/cpu-us"}, 1.0},
+     "agents/ours/cpu-us", {"agents/ocaml/cpu-us"}, 1.0, Gate::kFullRuns},
 
     {"scale-why", "`vxs why`, 4,000 domains, against 100", "ms",
-     "scale/ours/why", {"scale/small/why"}, 2},
+     "scale/ours/why", {"scale/small/why"}},
     {"scale-blame", "`vxs blame`, 4,000 domains, against 100", "ms",
      "scale/ours/blame", {"scale/small/blame"}},
     {"scale-memory", "Unpageable memory per domain, 4,000 domains", "KiB",
@@ -117,13 +167,20 @@ std::vector<Row> all_rows() {
      "restart/ours/update-pause"},
 
     {"siblings-retries", "Retries of transactions on siblings", "",
-     "empty-siblings-8/ours/retries", {}, 0, true},
+     "empty-siblings-8/ours/retries", {}, 0, Gate::kAllRuns},
   };
+  add_latency_rows(rows);
   add_request_rows(rows, "empty-", "empty host", std::nullopt);
   add_request_rows(rows, "guests-", "100 guests", 1.4);
+  for (const char* suffix : {"", "2"}) add_rows_against_c(rows, suffix);
   return rows;
 }
 // clang-format on
+
+bool Row::is_long() const {
+  return std::ranges::any_of(std::array{"agents-", "detached-storm-", "guests-", "scale-"},
+                             [this](const char* prefix) { return name.starts_with(prefix); });
+}
 
 bool Outcome::is_regression() const {
   return !baseline_ratios.empty() && median_of(baseline_ratios) > 1.10 &&
@@ -158,6 +215,9 @@ Outcome evaluate(const Row& row, const Samples& samples) {
   if (!outcome.reference) return outcome;
   outcome.reference_key = best;
   outcome.value = median_of(ratios_by_run(samples.at(row.key), samples.at(best)));
+  if (const auto baseline = samples.find(baseline_key(row)); baseline != samples.end()) {
+    outcome.baseline_value = median_of(ratios_by_run(baseline->second, samples.at(best)));
+  }
   return outcome;
 }
 

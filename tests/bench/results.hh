@@ -10,11 +10,15 @@
 namespace vxs::bench {
 
 // One value for each run, by the key "SCENARIO/SERVER/QUANTITY". SERVER is ours (the daemon under
-// test), baseline, c, ocaml or small (the daemon under test, with fewer domains).
+// test), baseline, c, ocaml, echo, small (ours, with fewer domains), or ours2 or baseline2 (below
+// the second systemd).
 using Samples = std::map<std::string, std::vector<double>>;
 
 // The numbers of running domains in the scenarios "recorded-N" and "detached-vm-N".
 inline constexpr std::array<unsigned, 3> kRecordedDomains{0, 10, 100};
+
+// The runs that fail if a row misses its target.
+enum class Gate { kNone, kFullRuns, kAllRuns };
 
 struct Row {
   std::string name;  // Selects the row on the command line.
@@ -24,7 +28,13 @@ struct Row {
   // If not empty, the row is the ratio of `key` to whichever of these has the lowest median.
   std::vector<std::string> references{};
   std::optional<double> target{};  // The highest acceptable value.
-  bool is_exact = false;           // The target also applies to a quick run on a busy machine.
+  Gate gate = Gate::kNone;
+
+  // Returns true if the row takes so long that it is measured only on request.
+  [[nodiscard]] bool is_long() const;
+  [[nodiscard]] bool needs_second_systemd() const {
+    return key.find("/ours2/") != std::string::npos;
+  }
 };
 
 // Returns all rows, with the project's targets.
@@ -40,11 +50,13 @@ struct Outcome {
   // The ratio of `key` to the baseline's sample in each run. Empty without a baseline, and for
   // counts, which are not costs.
   std::vector<double> baseline_ratios{};
+  std::optional<double> baseline_value{};  // The baseline's ratio to the same reference.
 
   // Returns true if the row is worse than the baseline beyond noise: by over 10% in the median, and
   // by over 5% in every run.
   [[nodiscard]] bool is_regression() const;
   [[nodiscard]] bool is_missed() const { return value && row.target && *value > *row.target; }
+  [[nodiscard]] bool is_failure() const { return is_missed() && row.gate != Gate::kNone; }
 };
 
 [[nodiscard]] Outcome evaluate(const Row& row, const Samples& samples);

@@ -16,6 +16,7 @@
 #include "store/base/subprocess.hh"
 #include "tests/bench/error.hh"
 #include "tests/bench/host.hh"
+#include "tests/bench/latency.hh"
 #include "tests/bench/usage.hh"
 #include "tests/bench/workloads.hh"
 
@@ -37,7 +38,7 @@ double ms_since(Clock::time_point start) {
 // depends mostly on whether the scheduler has to wake another CPU.
 class SharedCpu {
  public:
-  explicit SharedCpu(const Server& server) : pid_(server.serving_pid()) {
+  explicit SharedCpu(pid_t server) : pid_(server) {
     ::sched_getaffinity(0, sizeof allowed_, &allowed_);
     cpu_set_t current{};
     CPU_SET(static_cast<std::size_t>(::sched_getcpu()), &current);
@@ -195,6 +196,21 @@ struct Contender {
   // Waits for deferred work, and returns the daemon's CPU time since the previous call.
   CpuTime lap() {
     host.server().settle();
+    return take_cpu();
+  }
+
+  // The history is published at most every 250 ms. Polling it meanwhile would add to its CPU time.
+  void publish() {
+    if (host.server().options().kind == ServerKind::kVxenstored) {
+      // Delay: waits for the end of that interval.
+      std::this_thread::sleep_until(published_at + 250ms);
+    }
+    host.server().publish();
+    published_at = Clock::now();
+  }
+
+  // Like lap(), but does not wait.
+  CpuTime take_cpu() {
     const CpuTime now = host.server().cpu();
     return now - std::exchange(previous, now);
   }
@@ -202,6 +218,7 @@ struct Contender {
   std::string name;  // The SERVER in the keys of its samples.
   Host host;
   CpuTime previous;
+  Clock::time_point published_at;
 };
 using Contenders = std::list<Contender>;
 
@@ -209,22 +226,49 @@ using Contenders = std::list<Contender>;
 // that a change in the machine's speed affects all of them.
 class Scenarios {
  public:
-  Scenarios(const Settings& settings, Samples& samples) : settings_(settings), samples_(samples) {}
+  Scenarios(const std::set<std::string>& names, const Settings& settings, Samples& samples)
+      : names_(names), settings_(settings), samples_(samples) {}
 
-  // Runs each workload for which `names` contains `prefix` followed by the workload's name.
-  void requests(const std::string& prefix, unsigned guests, const std::set<std::string>& names) {
-    Contenders contenders = all_servers();
+  // The name of each scenario is `prefix` followed by the name of a workload.
+  void requests(const std::string& prefix, unsigned guests) {
+    Contenders contenders = all_servers(prefix);
     set_up(contenders, [&](Host& host) { host.populate(scaled(guests)); });
     for (const Workload& workload : workloads()) {
       const std::string scenario = prefix + workload.name;
-      if (names.contains(scenario)) run_workload(scenario, workload, contenders);
+      if (names_.contains(scenario)) run_workload(scenario, workload, contenders);
+    }
+  }
+
+  void latency() {
+    const EchoServer echo;
+    Contenders contenders = all_servers("latency");
+    std::map<std::string, Latencies> by_server;
+    const auto measure = [&](const std::string& name, pid_t pid, const std::string& socket_path) {
+      const SharedCpu shared(pid);
+      measure_latencies(socket_path, settings_.quick ? 100 : 2000, by_server[name]);
+    };
+    for (unsigned turn = 0; turn < turns(); ++turn) {
+      measure("echo", echo.pid(), echo.socket_path());
+      for (Contender& contender : contenders) {
+        Server& server = contender.host.server();
+        measure(contender.name, server.serving_pid(), server.socket_path());
+        contender.publish();
+      }
+    }
+    for (const auto& [server, latencies] : by_server) {
+      for (const auto& [operation, times] : latencies) {
+        const std::string key = fmt::format("latency/{}/{}", server, operation);
+        samples_[key + "-us"].push_back(median_of(times));
+        samples_[key + "-p99-us"].push_back(percentile(times, 99));
+      }
     }
   }
 
   void recorded(const std::string& prefix, Sockets sockets) {
     for (const unsigned count : kRecordedDomains) {
-      Contenders contenders = all_servers();
       const std::string scenario = prefix + std::to_string(count);
+      if (!names_.contains(scenario)) continue;
+      Contenders contenders = all_servers(scenario + "/");
       set_up(contenders, [&](Host& host) {
         while (host.guests().size() < scaled(count)) add_vm(host, sockets);
         if (!settings_.quick) host.stop_vm(host.start_vm());  // A warm-up.
@@ -237,11 +281,13 @@ class Scenarios {
   }
 
   void storm(const std::string& scenario, Sockets sockets) {
-    for (Contender& contender : all_servers()) {
+    for (Contender& contender : all_servers(scenario)) {
       contender.lap();
       const auto start = Clock::now();
       const ReplayStatistics statistics = start_concurrently(contender.host, scaled(100), sockets);
       record(scenario, contender, "wall-ms", ms_since(start));
+      // Delay: systemd must receive the last sockets.
+      std::this_thread::sleep_for(kTimeUntilStored);
       record(scenario, contender, "cpu-us", contender.lap().all_us / scaled(100));
       record(scenario, contender, "retries", statistics.retries);
       record(scenario, contender, "p99-ms", percentile(statistics.latencies_us, 99) / 1e3);
@@ -253,7 +299,7 @@ class Scenarios {
   void agents() {
     const unsigned guests = scaled(500);
     const std::chrono::milliseconds interval = settings_.quick ? 0ms : 60'000ms / guests;
-    Contenders contenders = all_servers();
+    Contenders contenders = all_servers("agents");
     set_up(contenders, [&](Host& host) {
       host.populate(guests);
       for (unsigned domid = 1; domid <= guests; ++domid) send_agent_report(host, domid);
@@ -321,23 +367,32 @@ class Scenarios {
 
   // Returns the daemon under test and the baseline. Their order alternates, so that neither always
   // follows the same server.
-  [[nodiscard]] Contenders our_servers() {
+  [[nodiscard]] Contenders our_servers(bool with_second_systemd = false) {
     Contenders contenders;
-    contenders.emplace_back("ours", settings_.subject);
+    const auto add = [&](const std::string& name, ServerOptions options) {
+      contenders.emplace_back(name, options);
+      options.systemd = settings_.second_systemd;
+      if (with_second_systemd) contenders.emplace_back(name + "2", options);
+    };
+    add("ours", settings_.subject);
     if (settings_.baseline.empty()) return contenders;
-    contenders.emplace_back(
-        "baseline",
-        ServerOptions{.build = settings_.baseline, .state_parent = settings_.subject.state_parent});
+    add("baseline", {.build = settings_.baseline,
+                     .state_parent = settings_.subject.state_parent,
+                     .systemd = settings_.subject.systemd});
     is_baseline_first_ = !is_baseline_first_;
     if (is_baseline_first_) contenders.reverse();
     return contenders;
   }
 
-  [[nodiscard]] Contenders all_servers() {
+  // Returns the servers for the scenarios whose names start with `prefix`.
+  [[nodiscard]] Contenders all_servers(const std::string& prefix) {
     Contenders contenders;
     contenders.emplace_back("c", ServerOptions{ServerKind::kStockC});
     contenders.emplace_back("ocaml", ServerOptions{ServerKind::kStockOcaml});
-    contenders.splice(contenders.end(), our_servers());
+    const bool with_second_systemd = std::ranges::any_of(names_, [&](const std::string& name) {
+      return name.starts_with(prefix) && name.ends_with("/ours2");
+    });
+    contenders.splice(contenders.end(), our_servers(with_second_systemd));
     return contenders;
   }
 
@@ -355,8 +410,9 @@ class Scenarios {
   }
 
   void run_workload(const std::string& scenario, const Workload& workload, Contenders& contenders) {
-    const unsigned turns = settings_.quick ? 1 : 4;
-    const unsigned per_turn = workload.operations / (settings_.quick ? 40 : turns);
+    const unsigned per_turn =
+        settings_.quick ? std::min(workload.operations / 40, 100U) : workload.operations / turns();
+    const unsigned operations = turns() * per_turn;
     struct Player {
       Contender& contender;
       Load load;
@@ -365,15 +421,20 @@ class Scenarios {
     };
     std::vector<Player> players;
     for (Contender& contender : contenders) {
+      if (contender.name.ends_with('2') && !names_.contains(scenario + "/ours2")) continue;
       players.push_back({contender, workload.prepare(contender.host)});
-      contender.lap();
-      players.back().initial_commits = history_commits(contender.host.server());
     }
-    for (unsigned turn = 0; turn < turns; ++turn) {
+    // Delay: storing the clients is part of the preparation.
+    if (!settings_.quick) std::this_thread::sleep_for(kTimeUntilStored);
+    for (Player& player : players) {
+      player.contender.lap();
+      player.initial_commits = history_commits(player.contender.host.server());
+    }
+    for (unsigned turn = 0; turn < turns(); ++turn) {
       for (Player& player : players) {
         Server& server = player.contender.host.server();
         {
-          const SharedCpu shared(server);
+          const SharedCpu shared(server.serving_pid());
           player.retries += player.load(per_turn);
         }
         server.wait_until_idle();
@@ -383,9 +444,10 @@ class Scenarios {
       const CpuTime cpu = player.contender.lap();
       const double commits =
           history_commits(player.contender.host.server()) - player.initial_commits;
-      record(scenario, player.contender, "cpu-us", cpu.all_us / (turns * per_turn));
-      record(scenario, player.contender, "main-us", cpu.main_us / (turns * per_turn));
-      record(scenario, player.contender, "commits", commits / (turns * per_turn));
+      record(scenario, player.contender, "cpu-us", cpu.all_us / operations);
+      record(scenario, player.contender, "systemd-us", cpu.systemd_us / operations);
+      record(scenario, player.contender, "main-us", cpu.main_us / operations);
+      record(scenario, player.contender, "commits", commits / operations);
       record(scenario, player.contender, "retries", player.retries);
     }
   }
@@ -395,26 +457,41 @@ class Scenarios {
   // one merge follows a start and the other a stop.
   void start_and_stop_vms(const std::string& scenario, Contenders& contenders) {
     const unsigned rounds = settings_.quick ? 2 : 24;
-    std::map<std::string, double> start_us, stop_us;
-    for (Contender& contender : contenders) contender.lap();
-    for (unsigned round = 0; round < rounds; ++round) {
+    std::map<std::string, double> totals;  // By "SERVER/QUANTITY".
+    const auto measure = [&](const std::string& phase, std::chrono::milliseconds rest_time,
+                             const std::function<void(Host&)>& action) {
+      Clock::time_point rest_end;
       for (Contender& contender : contenders) {
-        if (round == rounds / 2) {
-          contender.host.stop_vm(contender.host.start_vm());
-          contender.lap();
-        }
-        const SharedCpu shared(contender.host.server());
-        const std::uint32_t domid = contender.host.start_vm();
-        start_us[contender.name] += contender.lap().all_us;
-        contender.host.stop_vm(domid);
-        stop_us[contender.name] += contender.lap().all_us;
+        const SharedCpu shared(contender.host.server().serving_pid());
+        const auto start = Clock::now();
+        action(contender.host);
+        totals[contender.name + "/elapsed-ms"] += ms_since(start);
+        rest_end = Clock::now() + rest_time;
+        contender.publish();
+      }
+      // Delay: lets the daemons' timers expire. Any later work counts towards the next phase.
+      std::this_thread::sleep_until(rest_end);
+      for (Contender& contender : contenders) {
+        const CpuTime cpu = contender.take_cpu();
+        totals[contender.name + "/" + phase + "-us"] += cpu.all_us;
+        totals[contender.name + "/systemd-us"] += cpu.systemd_us;
+      }
+    };
+    for (Contender& contender : contenders) contender.lap();
+    for (unsigned round = 1; round <= rounds; ++round) {
+      measure("start", kTimeUntilStored, [](Host& host) { host.start_vm(); });
+      measure("stop", 30ms, [](Host& host) { host.stop_vm(host.guests().rbegin()->first); });
+      if (round != rounds / 2) continue;
+      for (Contender& contender : contenders) {
+        contender.host.stop_vm(contender.host.start_vm());
+        contender.lap();
       }
     }
-    for (const Contender& contender : contenders) {
-      record(scenario, contender, "start-us", start_us[contender.name] / rounds);
-      record(scenario, contender, "stop-us", stop_us[contender.name] / rounds);
-    }
+    for (const auto& [key, total] : totals)
+      samples_[scenario + "/" + key].push_back(total / rounds);
   }
+
+  [[nodiscard]] unsigned turns() const { return settings_.quick ? 1 : 8; }
 
   [[nodiscard]] unsigned scaled(unsigned count) const {
     return settings_.quick ? std::min(count, 2 + count / 200) : count;
@@ -430,6 +507,7 @@ class Scenarios {
     samples_[scenario + "/" + contender.name + "/" + quantity].push_back(value);
   }
 
+  const std::set<std::string>& names_;
   const Settings& settings_;
   Samples& samples_;
   bool is_baseline_first_ = false;
@@ -444,16 +522,17 @@ std::vector<std::string> run_scenarios(const std::set<std::string>& names, const
     unsigned runs;
     std::function<void()> run;
   };
-  Scenarios scenarios(settings, samples);
+  Scenarios scenarios(names, settings, samples);
   const unsigned runs = settings.runs;
   std::vector<Group> steps{
+      {"latency", runs, [&] { scenarios.latency(); }},
       {"recorded", runs, [&] { scenarios.recorded("recorded-", Sockets::kKept); }},
       {"detached-vm", runs, [&] { scenarios.recorded("detached-vm-", Sockets::kClosed); }},
       {"storm", runs, [&] { scenarios.storm("storm", Sockets::kKept); }},
       {"detached-storm", runs, [&] { scenarios.storm("detached-storm", Sockets::kClosed); }},
       {"agents", 1, [&] { scenarios.agents(); }},
-      {"empty", runs, [&] { scenarios.requests("empty-", 0, names); }},
-      {"guests", runs, [&] { scenarios.requests("guests-", 100, names); }},
+      {"empty", runs, [&] { scenarios.requests("empty-", 0); }},
+      {"guests", runs, [&] { scenarios.requests("guests-", 100); }},
       {"scale", 1, [&] { scenarios.scale(); }},
       {"restart", runs, [&] { scenarios.restart(); }}};
   std::erase_if(steps, [&](const Group& step) {

@@ -89,6 +89,9 @@ Server::Server(const ServerOptions& options)
     : options_(options),
       state_(options.state_parent),
       notify_socket_(directory_.path() + "/notify"),
+      systemd_(options.systemd.empty()
+                   ? nullptr
+                   : std::make_unique<PrivateSystemd>(options.systemd, directory_.path())),
       process_(start()),
       control_(connect_when_ready(*process_, socket_path(), directory_.path() + "/log")) {}
 
@@ -123,6 +126,7 @@ std::unique_ptr<Process> Server::start() const {
       set_option(command, "--state-dir", state_directory());
       command.arguments.insert(command.arguments.end(), {"--backoff-max", "0ms"});
       command.environment.emplace_back("LD_PRELOAD", library);
+      if (systemd_) return std::make_unique<Process>(systemd_->command_for(command));
       command.environment.emplace_back("NOTIFY_SOCKET", directory_.path() + "/notify");
       command.environment.emplace_back("VXENSTORED_MANAGED", "1");
       break;
@@ -131,6 +135,13 @@ std::unique_ptr<Process> Server::start() const {
 }
 
 std::string Server::log() const { return log_tail(directory_.path() + "/log"); }
+
+pid_t Server::root_pid() const {
+  if (!systemd_) return process_->pid();
+  const std::vector<pid_t> children = support::children_of(process_->pid());
+  if (children.empty()) throw BenchError("the unit has stopped; its log ends with:\n" + log());
+  return children.front();  // The oldest one.
+}
 
 std::vector<pid_t> Server::processes() const { return process_tree(root_pid()); }
 
@@ -141,7 +152,9 @@ pid_t Server::serving_pid() const {
 }
 
 CpuTime Server::cpu() const {
-  return {main_thread_cpu_us(serving_pid()) - status_cpu_us_, cpu_us(processes()) - status_cpu_us_};
+  const double systemd_us = systemd_ ? systemd_->cpu_us() : 0;
+  return {main_thread_cpu_us(serving_pid()) - status_cpu_us_,
+          cpu_us(processes()) - status_cpu_us_ + systemd_us, systemd_us};
 }
 
 double Server::unpageable_bytes() const {
@@ -169,10 +182,10 @@ void Server::wait_until_idle() {
   constexpr double kMaxIdleCpuUs = 300;
   repeat_until("the daemon to become idle", [&] {
     if (!process_->running()) throw BenchError("the daemon exited; its log ends with:\n" + log());
-    const double before = cpu_us(processes());
+    const double before = cpu_us(process_tree(process_->pid()));
     // Delay: the measurement window.
     std::this_thread::sleep_for(options_.kind == ServerKind::kVxenstored ? 30ms : 2ms);
-    const std::vector<pid_t> tree = processes();
+    const std::vector<pid_t> tree = process_tree(process_->pid());
     return cpu_us(tree) - before < kMaxIdleCpuUs && !is_busy(tree);
   });
 }
@@ -183,6 +196,15 @@ void Server::settle() {
         options_.kind != ServerKind::kVxenstored || status("history-lag-records") == "0";
     wait_until_idle();
     return is_published;
+  });
+}
+
+void Server::publish() {
+  repeat_until("the history to catch up", [&] {
+    const bool is_published =
+        options_.kind != ServerKind::kVxenstored || status("history-lag-records") == "0";
+    return support::eventually([&] { return !is_busy(process_tree(process_->pid())); }) &&
+           is_published;
   });
 }
 

@@ -1,6 +1,7 @@
 #pragma once
 // Runs one of the daemons that are compared, on a private fake Xen machine, and measures it.
 
+#include <chrono>
 #include <filesystem>
 #include <memory>
 #include <string>
@@ -9,6 +10,7 @@
 #include "tests/bench/client.hh"
 #include "tests/bench/notify_socket.hh"
 #include "tests/bench/process.hh"
+#include "tests/bench/systemd.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::bench {
@@ -19,6 +21,9 @@ namespace vxs::bench {
 // Returns the package version of the stock daemons, or "unknown".
 [[nodiscard]] std::string stock_version();
 
+// A client that has been connected for this long is in systemd's descriptor store.
+inline constexpr std::chrono::milliseconds kTimeUntilStored{120};
+
 enum class ServerKind { kStockC, kStockOcaml, kVxenstored };
 
 struct ServerOptions {
@@ -26,14 +31,18 @@ struct ServerOptions {
   std::filesystem::path build = default_build();  // Contains vxenstored and vxs.
   std::string state_parent = "/var/tmp";          // Holds the state directory, with the history.
   std::filesystem::path cgroup{};                 // See Command::cgroup.
+  // The systemd program that runs vxenstored, in a new cgroup. If it is empty, a NotifySocket
+  // receives the supervisor's messages.
+  std::filesystem::path systemd{};
 };
 
 struct CpuTime {
   double main_us = 0;  // The thread that serves requests.
-  double all_us = 0;   // All threads of all processes.
+  double all_us = 0;   // All threads of all processes, including systemd.
+  double systemd_us = 0;
 
   CpuTime operator-(const CpuTime& other) const {
-    return {main_us - other.main_us, all_us - other.all_us};
+    return {main_us - other.main_us, all_us - other.all_us, systemd_us - other.systemd_us};
   }
 };
 
@@ -52,8 +61,8 @@ class Server {
   // Returns the end of the daemon's log.
   [[nodiscard]] std::string log() const;
 
-  // Returns the ancestor of all the daemon's processes.
-  [[nodiscard]] pid_t root_pid() const { return process_->pid(); }
+  // Returns the ancestor of all the daemon's processes. systemd is not one of them.
+  [[nodiscard]] pid_t root_pid() const;
   // Returns the process that serves requests, or -1 while the supervisor restarts it.
   [[nodiscard]] pid_t serving_pid() const;
   [[nodiscard]] std::vector<pid_t> processes() const;
@@ -72,6 +81,8 @@ class Server {
   void wait_until_idle();
   // Waits until all deferred work is done: the history is published, and no thread is active.
   void settle();
+  // Like settle(), but does not wait for timers that are about to expire.
+  void publish();
 
  private:
   [[nodiscard]] std::unique_ptr<Process> start() const;
@@ -80,7 +91,8 @@ class Server {
   support::TempDir directory_{"/dev/shm"};  // Disk I/O must not affect the results.
   support::TempDir state_;
   NotifySocket notify_socket_;
-  std::unique_ptr<Process> process_;  // Stopped before the directories are removed.
+  std::unique_ptr<PrivateSystemd> systemd_;  // May be null.
+  std::unique_ptr<Process> process_;         // Stopped before the directories are removed.
   Client control_;
   double status_cpu_us_ = 0;
 };

@@ -6,6 +6,7 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <thread>
 
 #include "tests/bench/error.hh"
 #include "tests/bench/script_shell.hh"
@@ -105,16 +106,6 @@ unsigned run_closed_loop(std::vector<LoopClient>& clients, Script script, unsign
   return retries;
 }
 
-// Creates a directory that is as large and as deep as that of a backend, but is not watched.
-std::string create_backend(Client& client, unsigned number) {
-  std::string directory = fmt::format("/local/domain/0/bench/vif/{}/0", 20'000 + number);
-  for (const char* name :
-       {"r1", "r2", "r3", "w1", "w2", "w3", "frontend", "state", "online", "mac"}) {
-    client.call(write_request(directory + "/" + name, fresh_value()));
-  }
-  return directory;
-}
-
 Load closed_loop(std::vector<LoopClient> clients, Script script) {
   return [clients = std::move(clients), script](unsigned operations) mutable {
     return run_closed_loop(clients, script, operations);
@@ -158,6 +149,20 @@ Load short_connections(Host& host, unsigned count, Script script) {
   };
 }
 
+// Each operation is a connection with one request, which lasts until systemd has stored it.
+Load lasting_connections(Host& host, unsigned, Script script) {
+  const LoopClient client{nullptr, create_backend(host.toolstack(), 0)};
+  return [&host, client, script](unsigned operations) {
+    std::vector<Client> clients;
+    while (clients.size() < operations) {
+      clients.emplace_back(host.server().socket_path()).call(script(client)[0]);
+    }
+    // Delay: the lifetime of the connections.
+    std::this_thread::sleep_for(kTimeUntilStored);
+    return 0U;
+  };
+}
+
 // Writes a node that `count` clients watch.
 Load fan_out(Host& host, unsigned count, Script) {
   host.toolstack().call(write_request(kFanOutPath, fresh_value()));
@@ -176,21 +181,32 @@ Load fan_out(Host& host, unsigned count, Script) {
 
 }  // namespace
 
+std::string create_backend(Client& client, unsigned number) {
+  std::string directory = fmt::format("/local/domain/0/bench/vif/{}/0", 20'000 + number);
+  for (const char* name :
+       {"r1", "r2", "r3", "w1", "w2", "w3", "frontend", "state", "online", "mac"}) {
+    client.call(write_request(directory + "/" + name, fresh_value()));
+  }
+  return directory;
+}
+
 std::vector<Workload> workloads() {
   const auto with = [](Load (*prepare)(Host&, unsigned, Script), unsigned count, Script script) {
     return [=](Host& host) { return prepare(host, count, script); };
   };
+  // The loops of writes and transactions on sockets span several checkpoints.
   // A guest's writes must stay within its history quota, or they would be aggregated.
   return {
       {"read-1", 4000, with(socket_loop, 1, read_script)},
       {"read-16", 8000, with(socket_loop, 16, read_script)},
-      {"write-1", 4000, with(socket_loop, 1, write_script)},
-      {"write-16", 6000, with(socket_loop, 16, write_script)},
-      {"transaction-1", 600, with(socket_loop, 1, transaction_script)},
-      {"transaction-16", 1000, with(socket_loop, 16, transaction_script)},
-      {"siblings-8", 400, with(socket_loop, 8, siblings_script)},
+      {"write-1", 24000, with(socket_loop, 1, write_script)},
+      {"write-16", 24000, with(socket_loop, 16, write_script)},
+      {"transaction-1", 4800, with(socket_loop, 1, transaction_script)},
+      {"transaction-16", 4800, with(socket_loop, 16, transaction_script)},
+      {"siblings-8", 4800, with(socket_loop, 8, siblings_script)},
       {"connect-read", 400, with(short_connections, 10, read_script)},
       {"connect-write", 400, with(short_connections, 10, write_script)},
+      {"connect-lasting", 80, with(lasting_connections, 0, read_script)},
       {"fan-out", 200, with(fan_out, 100, nullptr)},
       {"ring-read-1", 4000, with(ring_loop, 1, read_script)},
       {"ring-write-1", 3000, with(ring_loop, 1, write_script)},

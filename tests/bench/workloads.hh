@@ -20,6 +20,10 @@ struct Workload {
   std::function<Load(Host&)> prepare;
 };
 
+// Creates a directory that is as large and as deep as that of a backend, but is not watched.
+// Its nodes include r1 to r3 and w1 to w3. Returns its path.
+std::string create_backend(Client& client, unsigned number);
+
 // The workloads can share a host if they run in this order. Those on rings are last, because they
 // add the guests that they need.
 [[nodiscard]] std::vector<Workload> workloads();
