@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "store/base/numbers.hh"
 #include "store/history/format/refusal.hh"
 #include "store/history/format/watch_log.hh"
 #include "store/history/reader/revision_lookup.hh"
@@ -57,7 +58,15 @@ bool confirms_link(const reader::TreeView& tree, DomId other, DomId domid) {
          });
 }
 
+bool is_place_of(const diagnosis::Lifecycle& vm, const xen::Place& place) {
+  return place.domid == vm.domid || (!place.uuid.empty() && place.uuid == vm.uuid);
+}
+
+DomId domid_of_key(store::CommitKey key) { return consume_integer<DomId>(key.text).value_or(0); }
+
 class ScopeSelector {
+  using KeyKind = store::CommitKey::Kind;
+
  public:
   ScopeSelector(const reader::Repository& repository, const Investigator& investigator,
                 reader::LogFilter range)
@@ -107,6 +116,10 @@ class ScopeSelector {
 
     reader::LogFilter filter = range_;
     filter.source = reader::LogSource::kAll;
+    filter.key_filters.emplace_back([&](const store::CommitKey& key) {
+      if (key.kind == KeyKind::kDomain) return domid_of_key(key) == vm.domid;
+      return key.is_node() && (key.text.ends_with("/vm") || is_place_of(vm, xen::parse(key.text)));
+    });
     return reader::walk_log(repository_, investigator_.head().id, filter, [&](const auto& record) {
       const store::CommitMessage& message = record.message;
       if (message.domid() == 0) add_toolstack_nodes(vm, message);
@@ -149,7 +162,7 @@ class ScopeSelector {
     bool changes_vm = false;
     for (const store::RequestTrailer& request : message.requests) {
       const xen::Place place = xen::parse(request.path);
-      changes_vm |= place.domid == vm.domid || (!place.uuid.empty() && place.uuid == vm.uuid);
+      changes_vm |= is_place_of(vm, place);
       if (!place.domid || !scope_.has_domain(*place.domid)) continue;
       if (place.area == xen::Area::kDomain && place.subpath == "/vm")
         scope_.uuids.emplace(xen::linked_uuid(request.new_value()));
@@ -211,13 +224,47 @@ class ScopeSelector {
       return {};
     };
     Result<void> status;
-    VXS_TRY(reader::walk_chain(repository_, head, {}, [&](const auto& commit, const auto&) {
-      status = add(commit);
+    // An ingested conflict may have no path, and then concerns every VM.
+    const bool uses_keys = is_main || !VXS_TRY(reader::history_source(repository_)).is_ingested();
+    const auto add_part = [&](const store::IndexPart& part, std::size_t first, const auto& id_of) {
+      const std::vector<bool> is_unrelated = find_unrelated(part);
+      const auto stamps = part.stamps();
+      // Even an unrelated commit can start the report, end a watch log or cause a conflict.
+      const auto can_skip = [&](std::size_t i) {
+        return uses_keys && is_unrelated[i] && i + 1 < stamps.size() &&
+               range_.includes(stamps[i].seq, stamps[i].time_us) &&
+               (has_start_ || chain.commits.size() != kDefaultReportCommits) &&
+               (!is_main || (watch_log_ && stamps[i].seq > watch_log_->previous)) &&
+               collisions_.upper_bound(stamps[i + 1].seq) == collisions_.upper_bound(stamps[i].seq);
+      };
+      for (std::size_t i = first; i < part.size() && status && !chain.is_cut; ++i) {
+        if (!can_skip(i)) status = reader::read_commit_head(repository_, id_of(i)).and_then(add);
+      }
       return status && !chain.is_cut;
-    }));
+    };
+    VXS_TRY(reader::walk_index_parts(repository_, head, add_part));
     VXS_TRY(status);
     std::ranges::reverse(chain.commits);
     return chain;
+  }
+
+  /// Marks the commits that is_relevant() rejects, unless they are in `collisions_`. It only saves
+  /// reading them: the index never adds a commit to a report.
+  [[nodiscard]] std::vector<bool> find_unrelated(const store::IndexPart& part) const {
+    std::vector<bool> is_unrelated(part.size());
+    if (scope_.domains.empty()) return is_unrelated;
+    // Gaps, snapshots and markers have no domain.
+    const auto authored = reader::find_keys(part, KeyKind::kDomain);
+    for (const auto& match : authored.matches) is_unrelated[match.commit] = true;
+    const auto candidates = part.find([this](const store::CommitKey& key) {
+      if (key.is_node()) return scope_.has_node(key.text);
+      if (key.kind == KeyKind::kDomain) return scope_.domains.contains(domid_of_key(key));
+      if (key.kind == KeyKind::kDomainEvent) return scope_.has_domain(domid_of_key(key));
+      return key.kind == KeyKind::kAggregate || key.kind == KeyKind::kRetry ||
+             key.kind == KeyKind::kOverwrite;
+    });
+    for (const auto& match : candidates.matches) is_unrelated[match.commit] = false;
+    return is_unrelated;
   }
 
   /// Only the last commit before a compaction has all lines of the earlier watch log.

@@ -26,6 +26,7 @@ from wire_client import Type, WireClient
 HISTORY = "vxs-report/history.git/"
 PACK = HISTORY + "objects/pack/pack-report.pack"
 PR_SET_NAME = 15
+IN_OPEN = 0x20
 
 
 def git(repository, *arguments, **options):
@@ -212,6 +213,37 @@ PLANTED: PLANTED
             self.assertIn("/2 is not in this report", self.vxs(*query, "/local/domain/2", status=(1,)))
         for options in ([], ["--json"]):
             self.assertIn("not in this report", self.vxs(*options, "status", "--history"))
+
+    def test_index_skips_the_commits_of_other_vms(self):
+        host, changes = self.host, 1000
+        host.boot()
+        web, db = map(host.start_vm, ("web", "db"))
+        for number in range(changes):
+            (db if number % 2 else host.client).call(Type.WRITE, f"{db.home}/data/unrelated", number)
+            if number % 100 == 50:
+                web.call(Type.WRITE, "data/own", number)
+                host.sync()
+        host.sync()
+        host.shut_down()
+        unrelated = host.git("rev-list", "--grep=/unrelated", "main").split()
+        self.assertEqual(len(unrelated), changes)
+        # With a file for each object, inotify shows which commits vxs reads.
+        for pack in (host.history / "objects/pack").rename(self.dir / "packs").glob("*.pack"):
+            git(host.history, "unpack-objects", "-q", input=pack.read_bytes())
+
+        def report(*options):
+            libc = ctypes.CDLL(None)
+            with open(libc.inotify_init1(os.O_NONBLOCK), "rb", buffering=0) as events:
+                for commit in unrelated:
+                    file = host.history / "objects" / commit[:2] / commit[2:]
+                    self.assertGreater(libc.inotify_add_watch(events.fileno(), bytes(file), IN_OPEN), 0)
+                self.vxs(*options, "report", "web", "-o", self.file, source=host.history)
+                return len(set(struct.iter_unpack("iIII", events.read() or b""))), self.contents()
+
+        count, contents = report("--trust-index")
+        self.assertLess(count, changes / 20)
+        self.assertEqual(report(), (changes, contents))
+        self.assertEqual(self.vxs("--json", "log", f"{web.home}/data").count('"commit/v'), 11)
 
     def test_conflict_in_a_shared_directory_belongs_to_the_vm_that_caused_it(self):
         host = self.host
