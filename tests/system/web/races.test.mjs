@@ -328,3 +328,30 @@ test('the search for suspicions extends to the whole history', async () => {
   await page.getByText('Search the whole history').click();
   await see('.race', /suspicion.*\/close/);
 });
+
+test('the pause after a slow refresh is at most five seconds', async () => {
+  const slowPage = await openPage(browser, server, { path: '#/log' });
+  await slowPage.locator('.log .change').first().waitFor();
+  await slowPage.evaluate(() => {
+    // By the page's clock, each request takes a minute. Timers are recorded and expire at once.
+    const { fetch, setTimeout: startTimer } = window;
+    let now = Math.ceil(performance.now());
+    performance.now = () => now;
+    window.fetch = (...request) => {
+      now += 60_000;
+      return fetch(...request);
+    };
+    window.pauses = [];
+    window.setTimeout = (callback, ms = 0) => {
+      window.pauses.push(ms);
+      return startTimer(callback);
+    };
+  });
+  const longestPause = () => slowPage.evaluate(() => Math.max(...window.pauses));
+  await eventually('a long pause', async () => {
+    await xl.write('/slow', performance.now());
+    return (await longestPause()) >= 5000;
+  });
+  assert.equal(await longestPause(), 5000);
+  await slowPage.context().close();
+});

@@ -138,6 +138,8 @@ export async function* streamRows(command, fields = {}, signal = undefined, incl
   }
 }
 
+const maxPauseMs = 5000;
+
 /// A set of queries that run again when the history changes.
 class RefreshGroup {
   queries = new Set(); // The refresh function of each mounted query.
@@ -160,8 +162,8 @@ class RefreshGroup {
       await Promise.all([...this.queries].map((run) => run()));
       const end = performance.now();
       // Pause nine times as long as the refresh took, so that refreshing uses at most 10% of the
-      // server's time.
-      this.#nextTime = end + Math.max(this.minPauseMs, 9 * (end - start));
+      // server's time, but never so long that the page appears to be frozen.
+      this.#nextTime = end + Math.max(this.minPauseMs, Math.min(9 * (end - start), maxPauseMs));
     }
     this.#isBusy = false;
   }
