@@ -22,6 +22,7 @@ vxs_library(vxs_report_file
 
 vxs_library(vxs_tool
   SOURCES
+    output/busy_notice.cc
     output/display.cc
     output/errors.cc
     output/json.cc

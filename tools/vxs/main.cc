@@ -1,6 +1,7 @@
 // Entry point of vxs, the tool that inspects the state and history of vxenstored. See
 // docs/man/vxs.1.
 #include <sys/prctl.h>
+#include <unistd.h>
 
 #include <cerrno>
 #include <csignal>
@@ -16,6 +17,7 @@
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/output/busy_notice.hh"
 #include "tools/vxs/output/output.hh"
 
 namespace vxs::tools {
@@ -76,6 +78,7 @@ int main(int argc, char** argv) {
     if (!invocation) return check_output(std::cout.flush() ? 0 : errno, exit_code);
     auto& [common, command, usage] = *invocation;
     if (vxs::is_entropy_pending()) initialise_libgit2_without_entropy();
+    schedule_busy_notice(STDERR_FILENO, std::chrono::seconds(2));
     Output out(common.colour);
     if (!common.no_pager && command.uses_pager && command.uses_pager()) out.start_pager();
     std::signal(SIGPIPE, SIG_IGN);  // Report a closed pipe as a failed write.

@@ -12,6 +12,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/subprocess.hh"
 #include "store/base/text.hh"
+#include "tools/vxs/output/busy_notice.hh"
 
 namespace vxs::tools {
 namespace {
@@ -204,6 +205,8 @@ void Output::end_of_item() {
 }
 
 void Output::flush() {
+  if (!has_flushed_ && !buffer_.empty() && (is_terminal_ || fd_ == STDOUT_FILENO))
+    cancel_busy_notice();
   if (is_open()) {
     if (const auto written = write_fully(fd_, buffer_); !written) error_ = written.error();
   }

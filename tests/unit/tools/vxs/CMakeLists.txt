@@ -1,5 +1,6 @@
 vxs_test(vxs_test
   SOURCES
+    busy_notice_test.cc
     diagnosis/device_rules_test.cc
     diagnosis/disabled_rings_test.cc
     diagnosis/healthy_test.cc

@@ -1,0 +1,13 @@
+// Prints a note if a command computes for a long time before its first output.
+#pragma once
+
+#include <chrono>
+
+namespace vxs::tools {
+
+/// If `fd` is a terminal, prints one note there once the process has used another `cpu_time`, even
+/// if `fd` is redirected by then. Waiting does not count. Call this only once; it uses SIGVTALRM.
+void schedule_busy_notice(int fd, std::chrono::milliseconds cpu_time);
+void cancel_busy_notice();
+
+}  // namespace vxs::tools
