@@ -5,7 +5,7 @@
 # systemd logs each descriptor that it stores, at the debug level.
 count_stored() {
   journalctl --sync
-  journalctl --boot --output cat _PID=1 | grep -c 'Added fd.*client-' || true
+  journalctl --unit vxenstored --output cat | grep -c 'Added fd.*client-' || true
 }
 has_stored() { (($(count_stored) >= $1)); }
 
