@@ -7,8 +7,6 @@ import re
 import subprocess
 import time
 
-from suites import ALONE
-
 PASSED = "Passed"
 # GoogleTest and unittest also succeed if their filter matches no test.
 SKIPPED = re.compile(rb"(SKIP: )?missing (privilege|package): |\[=+\] 0 tests from |Ran 0 tests ")

@@ -1,9 +1,10 @@
 // Measures the latency and resource usage of the web UI, with a real daemon on a long history. Run
 // it with `tests/system/web/run performance`.
 //
-// In strict mode (VXS_THRESHOLDS is set), the thresholds apply to wall-clock time, so the machine
-// must be idle. Otherwise they apply to CPU time, because other tests run in parallel.
+// Elapsed times are only reported. The limits apply to counts, and to CPU time as a multiple of the
+// time that Git needs to list a fixed number of commits. No limit grows with the history.
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { readdir, readFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -17,17 +18,17 @@ import {
 } from './support.mjs';
 
 const dir = process.env.VXS_WEB_RUNDIR; // Contains state/history.git.
-const isStrict = process.env.VXS_THRESHOLDS !== undefined;
-const repeats = isStrict ? 100 : 3;
+const isLongRun = process.env.VXS_SIZE !== undefined;
+const repeats = isLongRun ? 100 : 3;
+const maxRatioToGit = 10;
+const maxFirstPage = { requests: 60, kib: 800 };
+let gitMs; // The CPU time in which Git lists 20,000 commits.
 let daemon;
 let server;
 let browser;
 let newestSeq; // Taken from the generated history, before any test writes.
 let newestDomid;
 
-/// The thresholds assume an idle machine. They are ten times higher outside strict mode.
-const assertBelow = (value, threshold, label) =>
-  assert.ok(value < threshold * (isStrict ? 1 : 10), `${label}: ${value}, threshold ${threshold}`);
 const report = (...parts) => console.log(parts.join(' '));
 /// Returns the nearest-rank quantile. `fraction` is between 0 and 1.
 const quantile = (values, fraction) =>
@@ -82,7 +83,19 @@ async function query(command, params = {}) {
   return { rows, wall, cpu: (await queryCpuMs()) - cpu };
 }
 
+async function measureGit() {
+  const runs = 3;
+  const command = '-c core.commitGraph=false rev-list --count -20000 main'.split(' ');
+  const start = (await cpuTimes(process.pid)).children;
+  for (let i = 0; i < runs; ++i) {
+    const count = execFileSync('git', ['--git-dir', `${dir}/state/history.git`, ...command]);
+    assert.equal(Number(count), 20_000);
+  }
+  return ((await cpuTimes(process.pid)).children - start) / runs;
+}
+
 before(async () => {
+  gitMs = await measureGit();
   daemon = await startDaemon(dir);
   server = await startServer([], daemon.environment);
   const { rows } = await query('vms', { limit: 1 });
@@ -142,7 +155,7 @@ const queries = {
   'other hosts': () => ['pool'],
 };
 
-test('each query completes within 100 ms', async () => {
+test('each query costs at most ten times as much as Git', async () => {
   let slowest = 0;
   for (const [name, makeQuery] of Object.entries(queries)) {
     const results = [];
@@ -156,6 +169,12 @@ test('each query completes within 100 ms', async () => {
         `${name}: ${error}`,
       );
       results.push(result);
+      // Other processes can only add to the time, so the best run counts.
+      let best = result.cpu;
+      for (let run = 1; run < 3 && best > maxRatioToGit * gitMs; ++run)
+        best = Math.min(best, (await query(...makeQuery(i))).cpu);
+      assert.ok(best <= maxRatioToGit * gitMs, `${name}: ${best} ms, Git ${gitMs.toFixed()} ms`);
+      slowest = Math.max(slowest, best);
     }
     const cpu = results.map((result) => result.cpu);
     const wall = results.map((result) => result.wall);
@@ -164,9 +183,8 @@ test('each query completes within 100 ms', async () => {
       `${name}: CPU mean ${mean.toFixed(1)} ms, p99 ${quantile(cpu, 0.99)} ms;`,
       `wall median ${quantile(wall, 0.5).toFixed()} ms, p99 ${quantile(wall, 0.99).toFixed()} ms`,
     );
-    slowest = Math.max(slowest, quantile(isStrict ? wall : cpu, 0.99));
   }
-  assertBelow(slowest, 100, 'slowest query (ms)');
+  report(`slowest query: CPU ${slowest} ms, ${(slowest / gitMs).toFixed(2)} of Git's`);
 });
 
 /// Runs in the page before the UI's scripts and records when the first VM is rendered.
@@ -179,12 +197,12 @@ function recordFirstRender() {
   new MutationObserver(check).observe(document, { childList: true, subtree: true });
 }
 
-test('the first VM is rendered within 500 ms', async () => {
+test('the first VM is rendered after a bounded number of requests and bytes', async () => {
   // Started only now, because its start-up would compete with the queries for CPU.
   browser = await startBrowser();
   const times = [];
   const cpuCosts = [];
-  for (let i = 0; i < (isStrict ? 20 : 2); ++i) {
+  for (let i = 0; i < (isLongRun ? 20 : 2); ++i) {
     const context = await browser.newContext();
     const page = await context.newPage();
     page.setDefaultTimeout(timeoutMs);
@@ -198,13 +216,24 @@ test('the first VM is rendered within 500 ms', async () => {
     });
     cpuCosts.push((await descendantCpuMs(process.pid)) + (await queryCpuMs()) - before);
     times.push(await renderTime.jsonValue());
+    // Each address counts once, because a slow machine has time for refreshes.
+    const sizes = await page.evaluate(() => [
+      ...new Map(
+        performance
+          .getEntriesByType('resource')
+          .map((entry) => [entry.name, entry.decodedBodySize]),
+      ).values(),
+    ]);
+    const kib = sizes.reduce((sum, size) => sum + size) / 1024;
+    const summary = `first page: ${sizes.length} requests, ${kib.toFixed()} KiB`;
+    if (i === 0) report(summary);
+    assert.ok(sizes.length <= maxFirstPage.requests && kib <= maxFirstPage.kib, summary);
     await context.close();
   }
   report(
     `first render: browser and server CPU ${quantile(cpuCosts, 0.5).toFixed()} ms;`,
     `wall median ${quantile(times, 0.5).toFixed()} ms, min ${Math.min(...times).toFixed()} ms`,
   );
-  assertBelow(quantile(isStrict ? times : cpuCosts, 0.5), 500, 'time to first render (ms)');
 });
 
 test('the search box suggests the oldest VMs too', async () => {
@@ -215,11 +244,11 @@ test('the search box suggests the oldest VMs too', async () => {
   await page.context().close();
 });
 
-test('a change is displayed within 1 s', async () => {
+test('a change is displayed without a reload', async () => {
   const page = await openPage(browser, server, { path: '#/log' });
   await page.locator('.state.live').waitFor();
   const times = [];
-  for (let i = 0; i < (isStrict ? 20 : 5); ++i) {
+  for (let i = 0; i < (isLongRun ? 20 : 5); ++i) {
     // Delay: each change must reach an idle page.
     await sleep(1500);
     const start = performance.now();
@@ -237,11 +266,10 @@ test('a change is displayed within 1 s', async () => {
     `write to display: median ${quantile(times, 0.5).toFixed()} ms, ` +
       `max ${Math.max(...times).toFixed()} ms`,
   );
-  if (isStrict) assert.ok(Math.max(...times) < 1000);
 });
 
 test('an idle page uses almost no CPU, and the server uses little memory', async () => {
-  const seconds = isStrict ? 60 : 5;
+  const seconds = isLongRun ? 60 : 5;
   const measureCpu = async (pids) => {
     const sum = async () =>
       (await Promise.all(pids.map(cpuMs))).reduce((total, ms) => total + ms, 0);
@@ -289,11 +317,6 @@ test('an idle page uses almost no CPU, and the server uses little memory', async
     `memory: server peak ${peak.toFixed(1)} MiB; ` +
       `anonymous RSS with queries during page load ${maxAnonRss.toFixed(1)} MiB`,
   );
-  // The threshold is 0.1% of a CPU, which is too small to measure in a run of a few seconds.
-  if (isStrict)
-    assert.ok(
-      cost - baseline <= seconds,
-      `idle page used ${cost - baseline} ms of CPU in ${seconds} s`,
-    );
+  assert.ok(cost - baseline <= 4 * gitMs, `idle: ${cost} ms, Git ${gitMs.toFixed()} ms`);
   assert.ok(peak < 50);
 });

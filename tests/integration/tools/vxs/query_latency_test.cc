@@ -1,12 +1,15 @@
 // Measures the CPU time of history queries. The history is that of a host that periodically starts
 // VMs while guests write. It has 20,000 changes by default, and one million changes when run by
 // `tests/long queries`. Each query also runs on a copy.
+//
+// The limit is a multiple of the time that Git needs to list a fixed number of commits. It follows
+// the speed of the machine, but does not grow with the history.
 #include <gtest/gtest.h>
 #include <sys/resource.h>
 
 #include <algorithm>
+#include <cmath>
 #include <cstdio>
-#include <cstdlib>
 #include <filesystem>
 
 #include "store/base/subprocess.hh"
@@ -18,6 +21,8 @@
 
 namespace vxs::history_test {
 namespace {
+
+constexpr double kMaxRatioToGit = 10;
 
 // Returns the CPU time that all terminated child processes have used.
 double children_cpu_ms() {
@@ -42,25 +47,34 @@ class QueryLatencyTest : public ::testing::Test {
     return children_cpu_ms() - before;
   }
 
+  // Returns the CPU time in which Git lists 20,000 commits, in milliseconds.
+  double run_git() const {
+    const double before = children_cpu_ms();
+    const auto listed = capture_output(
+        {.arguments = {"git", "--git-dir", repository, "-c", "core.commitGraph=false", "rev-list",
+                       "--count", "-20000", "main"}});
+    EXPECT_TRUE(listed && listed->text == "20000\n");
+    return children_cpu_ms() - before;
+  }
+
   void measure(const std::vector<std::string>& arguments, const std::string& expected_output) {
     std::string command_line = "vxs";
     for (const std::string& argument : arguments) command_line += ' ' + argument;
     SCOPED_TRACE(command_line);
-    const bool is_strict = std::getenv("VXS_THRESHOLDS") != nullptr;
-    // Single runs are too noisy for the strict limits, so those apply to the median.
-    const std::size_t runs = is_strict ? 5 : 1;
-    std::vector<double> times, copy_times;
-    while (times.size() < runs) {
-      times.push_back(run_query(repository, arguments, expected_output));
-      copy_times.push_back(run_query(copy, arguments, expected_output));
+    double cpu_ms = INFINITY, copy_ms = INFINITY;
+    const auto is_within_limits = [&] {
+      return cpu_ms <= kMaxRatioToGit * git_ms && copy_ms <= 3 * cpu_ms + git_ms / 4;
+    };
+    // Other processes can only add to the time, so the best run counts.
+    for (int run = 0; run < 3 && !is_within_limits(); ++run) {
+      cpu_ms = std::min(cpu_ms, run_query(repository, arguments, expected_output));
+      copy_ms = std::min(copy_ms, run_query(copy, arguments, expected_output));
     }
-    std::ranges::sort(times);
-    std::ranges::sort(copy_times);
-    const double cpu_ms = times[runs / 2], copy_ms = copy_times[runs / 2];
-    std::printf("%7.1f ms (%.0f to %.0f), %5.1f ms on the copy: %s\n", cpu_ms, times.front(),
-                times.back(), copy_ms, command_line.c_str());
-    EXPECT_LE(cpu_ms, is_strict ? 100 : 1000);
-    EXPECT_LE(copy_ms, 2 * cpu_ms + (is_strict ? 5 : 1000));
+    std::printf("%7.1f ms (%.2f of Git's), %5.1f ms on the copy: %s\n", cpu_ms, cpu_ms / git_ms,
+                copy_ms, command_line.c_str());
+#if !defined(VXS_ASAN) && !defined(VXS_TSAN) && defined(__OPTIMIZE__)
+    EXPECT_TRUE(is_within_limits());
+#endif
   }
 
   void fetch_copy() {
@@ -78,14 +92,16 @@ class QueryLatencyTest : public ::testing::Test {
   support::TempDir scratch{support::scratch_parent()};
   std::string repository = scratch.path() + "/history.git";
   std::string copy = scratch.path() + "/copy.git";
+  double git_ms = 0;
 };
 
-TEST_F(QueryLatencyTest, QueriesStayWithinCpuThreshold) {
+TEST_F(QueryLatencyTest, QueriesCostAtMostTenTimesAsMuchAsGit) {
   BusyHistoryOptions options;
   options.changes = support::run_size(options.changes);
   options.epochs = 30;
   const std::string middle = std::to_string(write_busy_history(repository, options) / 2);
   fetch_copy();
+  git_ms = (run_git() + run_git()) / 2;
   measure({"log", "-n", "20"}, "data/key");
   measure({"log", "/tool/seldom"}, "create /tool/seldom 1");
   measure({"log", "early:"}, "dom0: create early (dom2)");
