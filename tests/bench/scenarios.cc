@@ -527,7 +527,7 @@ std::vector<std::string> run_scenarios(const std::set<std::string>& names, const
   std::vector<Group> steps{
       {"latency", runs, [&] { scenarios.latency(); }},
       {"recorded", runs, [&] { scenarios.recorded("recorded-", Sockets::kKept); }},
-      {"detached-vm", runs, [&] { scenarios.recorded("detached-vm-", Sockets::kClosed); }},
+      {"detached-vm", 1, [&] { scenarios.recorded("detached-vm-", Sockets::kClosed); }},
       {"storm", runs, [&] { scenarios.storm("storm", Sockets::kKept); }},
       {"detached-storm", runs, [&] { scenarios.storm("detached-storm", Sockets::kClosed); }},
       {"agents", 1, [&] { scenarios.agents(); }},

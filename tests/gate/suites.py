@@ -207,7 +207,7 @@ SUITES = [
           "sized size history_process_integration_test --gtest_filter='DiskCost.*'", 1640),
     Suite("xen-start-cost", "perf", 2, BOTH, "Compare the CPU time of a VM start with the stock daemons on Xen",
           'tests/system/xen/start-cost "$build"'),
-    Suite("benchmark", "perf", 35, ALONE, "Compare with the stock daemons and 0.4.0, and check the targets",
+    Suite("benchmark", "perf", 22, ALONE, "Compare with the stock daemons and 0.4.0, and check the targets",
           'use_old_release; tests/bench/publish "$build"', needs=("old-release",)),
     Suite("thresholds", "perf", 10, ALONE, "Check delays under attack; time a failover, and a stop after {} writes",
           """part conformance_test --gtest_filter='*J14_Bad*'
