@@ -74,10 +74,8 @@ std::string crash_cause(std::optional<int> wait_status) {
 /// The history writer skips a journal record after crashing on it twice. Allowing three restarts
 /// therefore lets the shutdown complete despite such a record.
 constexpr int kMaxShutdownRestarts = 3;
-/// How long a hot swap waits for a busy service manager.
-constexpr std::chrono::seconds kManagerTimeout{2};
-/// How long an exit waits for it. Clients that it has not received by then are disconnected.
-constexpr std::chrono::seconds kManagerExitTimeout{10};
+/// How long an exit or a hot swap waits for a busy service manager.
+constexpr std::chrono::seconds kManagerTimeout{10};
 
 }  // namespace
 
@@ -164,7 +162,7 @@ int Supervisor::run() {
   while (!exit_code_) run_once();
   const bool restarts = stopping_ && manager_.is_managed() && !stop_requested_;
   (void)manager_.send_all([this](const std::string& name) { return kept_.find(name); },
-                          restarts ? kManagerExitTimeout : 0s);
+                          restarts ? kManagerTimeout : 0s);
   const auto is_lost_client = [&](const auto& entry) {
     return entry.first.starts_with(kClientPrefix) &&
            !(restarts && manager_.is_stored(entry.first)) && is_connected(entry.second);
@@ -699,6 +697,7 @@ void Supervisor::hand_over() {
   const auto find_kept = [this](const std::string& name) { return kept_.find(name); };
   spdlog::info("supervisor: hot swap: executing {}", plan.file);
   VXS_CRASH_POINT("supervisor-handover-started");
+  std::optional<Error> error;
   if (manager_.active()) {
     // Empty the descriptor store, because extra copies would keep connections open after the new
     // program closes them. Also disable the watchdog, because that program does not send
@@ -707,12 +706,9 @@ void Supervisor::hand_over() {
     manager_.notify("WATCHDOG_USEC=0");
     if (manager_.is_managed()) manager_.notify("STATUS=Switched to " + plan.file);
     // Descriptors that are still queued or delayed must not enter the store now.
-    if (!manager_.send_all([](const std::string&) { return -1; }, kManagerTimeout)) {
-      spdlog::warn(
-          "supervisor: cannot clear the descriptor store: the service manager is not responding; "
-          "connections that {} closes may stay open until the service stops",
-          plan.file);
-    }
+    const auto find_none = [](const std::string&) { return -1; };
+    if (!manager_.send_all(find_none, kManagerTimeout) && manager_.is_managed())
+      error = Error{.message = "hot swap cancelled because systemd is not responding"};
     VXS_CRASH_POINT("supervisor-store-cleared");
   }
   broker_.stop_processes();
@@ -721,12 +717,12 @@ void Supervisor::hand_over() {
   // Pass the service manager's address on, for a later hot swap back to vxenstored.
   auto variables = manager_.is_managed() ? manager_.environment() : std::vector<std::string>();
   clear_running_marker();
-  const auto error = stopping_ ? Error{.message = "hot swap cancelled by a shutdown request"}
-                               : exec_handover(plan, find_kept, std::move(variables));
+  if (stopping_) error = Error{.message = "hot swap cancelled by a shutdown request"};
+  if (!error) error = exec_handover(plan, find_kept, std::move(variables));
   mark_running();
   remove_staged_files(plan);
   VXS_CRASH_POINT("supervisor-exec-failed");
-  spdlog::error("supervisor: {}; restarting the daemon", error.text());
+  spdlog::error("supervisor: {}; restarting the daemon", error->text());
   for (const auto& [name, fd] : kept_.all()) manager_.store(name);
   manager_.resume_monitoring();
   backoff_ = std::chrono::milliseconds(0);

@@ -415,6 +415,16 @@ TEST_F(HungSystemd, SupervisorExitsAndRecordsLostClients) {
   EXPECT_EQ(old_.call(Op::kPing, 2), 2U);
 }
 
+// systemd would miss WATCHDOG_USEC=0, and later kill the stock daemon.
+TEST_F(HungSystemd, HotSwapIsCancelled) {
+  connect_while_queue_is_full();
+  old_.send(Op::kSwap, 1);
+  ASSERT_TRUE(supervised_.wait_for_log("hot swap cancelled because systemd is not responding"));
+  expect_young_clients_connected();
+  ASSERT_TRUE(wait_for_store_size(2 + young_.size()));
+  EXPECT_EQ(systemd_.collisions + systemd_.unknown_removals, 0U);
+}
+
 // C xenstored does not use the descriptor store, and a client would not see its connection close
 // while systemd holds a copy of the socket. The supervisor used to send only as many removals as
 // fitted into systemd's queue.
