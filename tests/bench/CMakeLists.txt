@@ -12,19 +12,21 @@ vxs_library(vxs_bench
     sample_tree.cc
     script_shell.cc
     server.cc
+    systemd.cc
     usage.cc
   LINK vxs_base vxs_default_paths vxs_fake_machine vxs_test_status vxs_test_support Threads::Threads)
 set(measured_programs fakexen vxenstored vxenstored-history)
 
 vxs_executable(benchmark
-  SOURCES benchmark.cc report.cc scenarios.cc workloads.cc
+  SOURCES benchmark.cc latency.cc report.cc scenarios.cc workloads.cc
   LINK vxs_bench fmt::fmt vxs_cli11)
 add_dependencies(benchmark ${measured_programs} vxs)
 
 vxs_executable(instructions
   SOURCES instructions.cc
   LINK vxs_bench fmt::fmt vxs_cli11)
-add_dependencies(instructions ${measured_programs})
+vxs_preload_library(manual_clock manual_clock.cc)
+add_dependencies(instructions ${measured_programs} manual_clock)
 
 vxs_test(bench_test SOURCES bench_test.cc LINK vxs_bench RUNS ${measured_programs})
 vxs_test(footprint_test SOURCES footprint_test.cc LINK vxs_bench RUNS ${measured_programs})
@@ -38,15 +40,12 @@ foreach(source ${VXS_MICRO_BENCHMARKS})
 endforeach()
 
 # The smoke test. It checks no times, because they vary too much on a shared machine.
-vxs_add_test(bench_quick COMMAND benchmark --quick --output ${CMAKE_CURRENT_BINARY_DIR}/quick)
+vxs_add_test(bench_quick PYTHON publish_test.py RUNS benchmark)
 
 vxs_add_test(bench_measures_baseline
   COMMAND benchmark --quick --baseline ${PROJECT_BINARY_DIR}
     --output ${CMAKE_CURRENT_BINARY_DIR}/baseline empty-read-1
   PROPERTIES PASS_REGULAR_EXPRESSION "empty-read-1.*[0-9] to [0-9]")
-
-vxs_add_test(bench_publish
-  PYTHON publish_test.py RUNS benchmark)
 
 # Verifies that a target can be missed.
 vxs_add_test(bench_targets_reject_c_xenstored
@@ -61,9 +60,7 @@ string(REGEX MATCH "^[0-9]+" compiler_major "${CMAKE_CXX_COMPILER_VERSION}")
 string(TOLOWER "${CMAKE_CXX_COMPILER_ID}" compiler_id)
 set(baseline_name baselines/${CMAKE_SYSTEM_PROCESSOR}-${compiler_id}-${compiler_major}.txt)
 file(GLOB baseline CONFIGURE_DEPENDS ${baseline_name})  # Reconfigures when the file is added.
-vxs_add_test(instructions COMMAND instructions ${PROJECT_BINARY_DIR} ${baseline} --limit 1.05)
-# The number of system calls depends on the load of the machine.
-set_tests_properties(instructions PROPERTIES RUN_SERIAL ON)
+vxs_add_test(instructions COMMAND instructions ${PROJECT_BINARY_DIR} ${baseline})
 if(NOT (baseline AND CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo"
     AND "${CMAKE_CXX_FLAGS}${CMAKE_CXX_FLAGS_RELWITHDEBINFO}" STREQUAL "-O2 -g1 -DNDEBUG"
     AND CMAKE_UNITY_BUILD))

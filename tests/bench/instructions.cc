@@ -1,33 +1,23 @@
-// Uses callgrind to count the instructions and system calls that the daemon's main thread executes
-// per READ, WRITE and transaction. Unlike timings, these counts barely vary between runs, so two
-// builds can be compared on a busy machine. Under callgrind, reading the clock counts as a system
-// call. With --files, also lists the project's source files that each operation executes, including
-// inlined code.
+// Uses callgrind to count the instructions and system calls of the daemon, the history process and
+// the supervisor. README.md explains why the counts are the same on a slow or a busy machine.
 //
-// Exit status: 0 on success, 1 if BUILD exceeds BASELINE by more than --limit or makes an
-// additional system call, 2 on error.
+// Exit status: 0 on success, 1 if BUILD exceeds BASELINE, 2 on error.
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <array>
-#include <cctype>
-#include <chrono>
-#include <cstring>
 #include <exception>
 #include <filesystem>
 #include <fstream>
 #include <iostream>
-#include <map>
-#include <memory>
-#include <optional>
 #include <sstream>
 #include <string>
 #include <vector>
 
 #include "store/base/cli11/cli11.hh"
 #include "tests/bench/error.hh"
-#include "tests/bench/server.hh"
+#include "tests/bench/host.hh"
+#include "tests/bench/manual_clock.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/prerequisites.hh"
@@ -38,260 +28,253 @@
 namespace {
 
 using namespace vxs::bench;
+namespace fs = std::filesystem;
+namespace support = vxs::support;
 
-constexpr int kDumpTimeoutMs = 60'000;
-/// Tolerated increase in system calls per operation. The daemon's timers also make system calls,
-/// which add a fraction of a call per operation. This fraction grows on a busy machine, where the
-/// run takes longer.
-constexpr double kSystemCallTolerance = 0.5;
+constexpr std::array kProcesses{"daemon", "history", "supervisor"};
+constexpr std::array kPaths{"/local/domain/99/device/vif/0/state",
+                            "/local/domain/99/device/vif/1/state",
+                            "/local/domain/99/device/vif/2/state"};
 
-constexpr std::array kPaths{"/local/domain/1/device/vif/0/state",
-                            "/local/domain/1/device/vif/1/state",
-                            "/local/domain/1/device/vif/2/state"};
-
-void read_node(Client& client) { client.call(read_request(kPaths[0])); }
-void write_node(Client& client) { client.call(write_request(kPaths[0], fresh_value())); }
-void read_and_write_nodes(Client& client) {
+void read_node(Host& host) { host.toolstack().call(read_request(kPaths[0])); }
+void write_node(Host& host) { host.toolstack().call(write_request(kPaths[0], fresh_value())); }
+void read_and_write_nodes(Host& host) {
   std::vector<Frame> requests;
   for (const char* path : kPaths) requests.push_back(read_request(path));
   for (const char* path : kPaths) requests.push_back(write_request(path, fresh_value()));
-  client.transact(requests);
+  host.toolstack().transact(requests);
 }
+void connect_and_read(Host& host) {
+  Server& server = host.server();
+  // Otherwise the scheduler would decide which of these steps share a wake-up.
+  const auto finish_step = [&] {
+    for (const pid_t pid : {server.root_pid(), server.serving_pid(), server.root_pid()})
+      support::wait_until_asleep(pid);
+  };
+  {
+    Client client(server.socket_path());
+    finish_step();
+    client.call(read_request(kPaths[0]));
+    finish_step();
+  }
+  finish_step();
+}
+void start_vm(Host& host) { host.start_vm(); }
 
 struct Operation {
   const char* name;
-  void (*run)(Client&);
+  void (*run)(Host&);
+  unsigned repeats;
+  double instruction_margin = 0.05;
+  double system_call_margin = 0;
 };
-constexpr std::array<Operation, 3> kOperations{
-    {{"READ", read_node}, {"WRITE", write_node}, {"transaction", read_and_write_nodes}}};
+constexpr std::array<Operation, 5> kOperations{{
+    {"READ", read_node, 500},
+    {"WRITE", write_node, 500},
+    {"transaction", read_and_write_nodes, 100},
+    {"connection", connect_and_read, 100},
+    // Its clients run concurrently with the daemon, so the number of wake-ups varies.
+    {"VM-start", start_vm, 2, 0.1, 0.15},
+}};
 
+/// Of one process, per operation.
 struct Cost {
   double instructions = 0;
   double system_calls = 0;
-  /// Instruction counts, keyed by path within the repository.
-  std::map<std::string, double> files{};
 };
-using Costs = std::array<Cost, kOperations.size()>;
+using Costs = std::array<Cost, kProcesses.size()>;
+using CostTable = std::array<Costs, kOperations.size()>;
 
-/// A daemon and its supervisor running under callgrind.
-class ProfiledDaemon {
+/// The constants allow for processes that take almost no part in an operation.
+Cost limit_for(const Operation& operation, const Cost& baseline) {
+  return {baseline.instructions * (1 + operation.instruction_margin) + 200,
+          baseline.system_calls * (1 + operation.system_call_margin) + 0.5};
+}
+
+/// A host whose vxenstored runs under callgrind, on a manual clock.
+class ProfiledHost {
  public:
-  explicit ProfiledDaemon(const std::filesystem::path& build)
-      : process_(command(build)),
-        client_(connect_when_ready(process_, directory_.path() + "/run/socket",
-                                   directory_.path() + "/log")),
-        pid_(std::to_string(vxs::support::daemon_of(process_.pid()))) {}
+  explicit ProfiledHost(const fs::path& build)
+      : host_({.build = wrap(build), .state_parent = "/dev/shm"}) {
+    Server& server = host_.server();
+    server.wait_until_idle();
+    pids_ = {server.serving_pid(), std::stoi(server.status("history-pid")), server.root_pid()};
+    for (const char* path : kPaths) host_.toolstack().call(write_request(path, fresh_value()));
+    for (const Operation& operation : kOperations) operation.run(host_);
+    finish_deferred_work();
+    (void)collect_costs(1);
+  }
 
-  [[nodiscard]] Client& client() { return client_; }
+  Costs measure(const Operation& operation) {
+    for (unsigned done = 0; done < operation.repeats; ++done) operation.run(host_);
+    finish_deferred_work();
+    return collect_costs(operation.repeats);
+  }
 
-  /// Returns the cost incurred by the main thread since the previous call.
-  Cost collect_cost() {
-    ++dump_count_;
-    Process dump(
-        Command{{"/usr/bin/vgdb", "--pid=" + pid_, "dump"}, {}, directory_.path() + "/vgdb"});
-    if (!vxs::support::eventually([&] { return !dump.running(); },
-                                  std::chrono::milliseconds(kDumpTimeoutMs))) {
-      throw BenchError("timed out waiting for a callgrind dump");
-    }
-    return read(profile() + "." + pid_ + "." + std::to_string(dump_count_) + "-01");
+  CostTable measure_all() {
+    CostTable table;
+    for (std::size_t i = 0; i < table.size(); ++i) table[i] = measure(kOperations[i]);
+    return table;
+  }
+
+  void plant_slowdown(int iterations, int system_calls) {
+    clock_.extra_iterations = iterations;
+    clock_.extra_system_calls = system_calls;
+    save_clock();
   }
 
  private:
-  [[nodiscard]] std::string profile() const { return directory_.path() + "/profile"; }
-
-  Command command(const std::filesystem::path& build) {
-    Command command = vxenstored_command(directory_.path(), build);
+  /// Returns a build directory whose vxenstored is a script that starts callgrind.
+  fs::path wrap(const fs::path& build) {
+    const fs::path directory = directory_.path(), script = directory / "daemon/vxenstored";
+    // The processes write their profiles as other users.
+    fs::permissions(directory, fs::perms::all | fs::perms::sticky_bit);
+    fs::create_directory(script.parent_path());
     // The seccomp filter would also apply to valgrind. It adds no instructions in user space.
-    command.arguments.insert(command.arguments.end(), {"--confinement", "off"});
-    const std::vector<std::string> callgrind{"/usr/bin/valgrind",
-                                             "--tool=callgrind",
-                                             "--separate-threads=yes",
-                                             "--collect-systime=yes",
-                                             "--trace-children=yes",
-                                             "--trace-children-skip=*-history",
-                                             "--callgrind-out-file=" + profile() + ".%p"};
-    command.arguments.insert(command.arguments.begin(), callgrind.begin(), callgrind.end());
-    return command;
+    std::ofstream(script) << fmt::format(
+        "#!/bin/sh\n"
+        "MANUAL_CLOCK={0}/clock LD_PRELOAD=\"$LD_PRELOAD:{1}/tests/bin/libmanual_clock.so\" "
+        "exec valgrind --quiet --tool=callgrind --vgdb=no --trace-children=yes "
+        "--collect-systime=yes --dump-before=vxs_dump_profile --callgrind-out-file={0}/%p "
+        "'{2}/daemon/vxenstored' \"$@\" --confinement off\n",
+        directory.string(), default_build().string(), fs::absolute(build).string());
+    fs::permissions(script, fs::perms::owner_all);
+    save_clock();
+    return directory;
   }
 
-  static Cost read(const std::string& dump_path) {
-    std::ifstream file(dump_path);
-    std::string line;
-    Cost cost;
-    while (std::getline(file, line)) {
-      if (line.starts_with("summary: ")) {
-        std::istringstream(line.substr(line.find(' '))) >> cost.instructions >> cost.system_calls;
-      }
-    }
-    if (cost.instructions == 0)
-      throw BenchError("no instruction count in callgrind dump " + dump_path);
-    cost.files = read_files(dump_path);
-    return cost;
+  void save_clock() {
+    clock_file_.seekp(0).write(reinterpret_cast<const char*>(&clock_), sizeof clock_).flush();
   }
 
-  /// Returns the instruction count per source file in a profile (see the "Callgrind Format
-  /// Specification"). "fl=(3) /path", later abbreviated to "fl=(3)", selects the file for the cost
-  /// lines that follow. "fi=" and "fe=" do the same for inlined code, and "cfi=" names the file of
-  /// a called function. The line after "calls=" is the inclusive cost of that call and is skipped.
-  static std::map<std::string, double> read_files(const std::string& dump_path) {
-    std::ifstream file(dump_path);
-    std::string line;
-    std::map<std::string, std::string> names;
-    std::map<std::string, double> costs;
-    std::string current;
-    while (std::getline(file, line)) {
-      if (line.starts_with("calls=")) {
-        std::getline(file, line);
-      } else if (const std::size_t id = file_id_offset(line); id != 0) {
-        const std::size_t end = line.find(')');
-        std::string& name = names[line.substr(id, end - id)];
-        if (end + 2 < line.size()) name = line.substr(end + 2);
-        if (line[0] == 'f') current = name;
-      } else if (!line.empty() && (std::isdigit(line[0]) != 0 || line[0] == '+' || line[0] == '-' ||
-                                   line[0] == '*')) {
-        std::string position;
-        double instructions = 0;
-        std::istringstream(line) >> position >> instructions;
-        costs[repository_path(current)] += instructions;
-      }
+  /// Requests a publication, as a reader of the history does, and lets one second pass.
+  void finish_deferred_work() {
+    Server& server = host_.server();
+    server.wait_until_idle();
+    (void)server.status("history-lag-records");
+    server.wait_until_idle();
+    ++clock_.seconds;
+    save_clock();
+    for (const pid_t pid : pids_) {
+      ::kill(pid, kWakeSignal);
+      server.wait_until_idle();
     }
-    costs.erase("");
+    if (server.status("history-lag-records") != "0")
+      throw BenchError("the history was not published within one second of the manual clock");
+    server.wait_until_idle();
+  }
+
+  /// Returns the costs since the previous call, of all threads.
+  Costs collect_costs(unsigned repeats) {
+    ++dump_count_;
+    Costs costs;
+    for (std::size_t i = 0; i < costs.size(); ++i) {
+      const std::string path = fmt::format("{}/{}.{}", directory_.path(), pids_[i], dump_count_);
+      Cost total;
+      const auto read_totals = [&] {
+        const std::string profile = support::contents(path), key = "\ntotals: ";
+        const std::size_t start = profile.rfind(key);
+        return start != std::string::npos && profile.ends_with('\n') &&
+               std::istringstream(profile.substr(start + key.size())) >> total.instructions >>
+                   total.system_calls;
+      };
+      if (::kill(pids_[i], kDumpSignal) != 0 || !support::eventually(read_totals)) {
+        throw BenchError(fmt::format("cannot read the profile of the {}; the log ends with:\n{}",
+                                     kProcesses[i], host_.server().log()));
+      }
+      support::wait_until_asleep(pids_[i]);
+      costs[i] = {total.instructions / repeats, total.system_calls / repeats};
+    }
     return costs;
   }
 
-  /// Returns the offset of the file ID in `line`, or 0 if the line does not name a file.
-  static std::size_t file_id_offset(const std::string& line) {
-    for (const char* const key : {"fl=(", "fi=(", "fe=(", "cfi=(", "cfl=("}) {
-      if (line.starts_with(key)) return std::strlen(key);
-    }
-    return 0;
-  }
-
-  /// Returns `path` relative to the repository, or an empty string if it is not a product source
-  /// file.
-  static std::string repository_path(const std::string& path) {
-    for (const char* const folder : {"/protocol/", "/store/", "/transactions/", "/daemon/"}) {
-      const std::size_t pos = path.find(folder);
-      if (pos != std::string::npos && path.find("/usr/") != 0) return path.substr(pos + 1);
-    }
-    return {};
-  }
-
-  vxs::support::TempDir directory_{"/dev/shm"};  // Disk I/O must not affect the results.
-  // Declared after directory_, so that it is killed before the directory is removed.
-  Process process_;
-  Client client_;
-  std::string pid_;  ///< Of the daemon. A restarted daemon has no profile, so a crash is an error.
+  support::TempDir directory_{"/dev/shm"};
+  ManualClock clock_;
+  std::ofstream clock_file_{directory_.path() + "/clock"};
+  Host host_;
+  std::array<pid_t, kProcesses.size()> pids_{};
   unsigned dump_count_ = 0;
 };
 
-Costs measure(const std::filesystem::path& build, unsigned operations) {
-  ProfiledDaemon daemon(build);
-  Client& client = daemon.client();
-  for (const char* path : kPaths) client.call(write_request(path, fresh_value()));
-  Costs costs;
-  for (std::size_t i = 0; i < costs.size(); ++i) {
-    for (unsigned done = 0; done < operations / 10; ++done) kOperations[i].run(client);
-    (void)daemon.collect_cost();
-    for (unsigned done = 0; done < operations; ++done) kOperations[i].run(client);
-    costs[i] = daemon.collect_cost();
-    costs[i].instructions /= operations;
-    costs[i].system_calls /= operations;
-    // Ignore files with less than one instruction per operation: they were only run by timers.
-    std::erase_if(costs[i].files, [&](const auto& file) { return file.second < operations; });
-  }
-  return costs;
-}
-
-/// Prints a comparison table. Returns true if all operations are within the limits.
-bool compare(const Costs& baseline, const Costs& current, double limit) {
+/// Prints the table, with its differences from `baseline` unless that is null. Returns true if all
+/// rows are within their limits.
+bool report(const CostTable& table, const CostTable* baseline) {
   bool passed = true;
-  fmt::print("{:<12} {:>12} {:>12} {:>7} {:>12} {:>12}\n", "main thread", "instructions",
-             "baseline", "ratio", "system calls", "baseline");
-  for (std::size_t i = 0; i < current.size(); ++i) {
-    const double ratio = current[i].instructions / baseline[i].instructions;
-    const bool exceeded =
-        ratio > limit || current[i].system_calls > baseline[i].system_calls + kSystemCallTolerance;
-    fmt::print("{:<12} {:>12.0f} {:>12.0f} {:>7.3f} {:>12.2f} {:>12.2f}{}\n", kOperations[i].name,
-               current[i].instructions, baseline[i].instructions, ratio, current[i].system_calls,
-               baseline[i].system_calls, exceeded ? "  EXCEEDED" : "");
-    passed = passed && !exceeded;
+  fmt::print("operation    process    instructions system calls\n");
+  for (std::size_t i = 0; i < table.size(); ++i) {
+    for (std::size_t k = 0; k < kProcesses.size(); ++k) {
+      const Cost& cost = table[i][k];
+      fmt::print("{:<12} {:<10} {:>12.0f} {:>12.2f}", kOperations[i].name, kProcesses[k],
+                 cost.instructions, cost.system_calls);
+      if (baseline != nullptr) {
+        const Cost &base = (*baseline)[i][k], limit = limit_for(kOperations[i], base);
+        const bool exceeded =
+            cost.instructions > limit.instructions || cost.system_calls > limit.system_calls;
+        fmt::print(" {:>+7.1f}% {:>+8.2f}{}", 100 * (cost.instructions / base.instructions - 1),
+                   cost.system_calls - base.system_calls, exceeded ? "  EXCEEDED" : "");
+        passed = passed && !exceeded;
+      }
+      fmt::print("\n");
+    }
   }
   return passed;
 }
 
-void print_costs(const Costs& costs) {
-  fmt::print("{:<12} {:>12} {:>12}\n", "main thread", "instructions", "system calls");
-  for (std::size_t i = 0; i < costs.size(); ++i) {
-    fmt::print("{:<12} {:>12.0f} {:>12.2f}\n", kOperations[i].name, costs[i].instructions,
-               costs[i].system_calls);
-  }
-}
-
-/// Reads a table that print_costs() wrote.
-Costs read_costs(const std::string& path) {
+/// Reads a table that report() wrote without a baseline.
+CostTable read_table(const std::string& path) {
   std::ifstream file(path);
   std::string heading;
   std::getline(file, heading);
-  Costs costs;
-  for (std::size_t i = 0; i < costs.size(); ++i) {
-    std::string name;
-    file >> name >> costs[i].instructions >> costs[i].system_calls;
-    if (!file || name != kOperations[i].name) {
-      throw BenchError(
-          fmt::format("invalid baseline '{}': expected a row for {}", path, kOperations[i].name));
+  CostTable table;
+  for (std::size_t i = 0; i < table.size(); ++i) {
+    for (std::size_t k = 0; k < kProcesses.size(); ++k) {
+      std::string operation, process;
+      file >> operation >> process >> table[i][k].instructions >> table[i][k].system_calls;
+      if (!file || operation != kOperations[i].name || process != kProcesses[k]) {
+        throw BenchError(fmt::format("invalid baseline '{}': expected the row '{} {}'", path,
+                                     kOperations[i].name, kProcesses[k]));
+      }
     }
   }
-  return costs;
+  return table;
 }
 
-void print_files(const Costs& costs) {
-  for (std::size_t i = 0; i < costs.size(); ++i) {
-    const auto& files = costs[i].files;
-    const auto in_daemon = std::count_if(files.begin(), files.end(), [](const auto& file) {
-      return file.first.starts_with("daemon/");
-    });
-    fmt::print("\n{} executes code in {} files, {} of them in daemon/:\n", kOperations[i].name,
-               files.size(), in_daemon);
-    for (const auto& [path, instructions] : files) fmt::print("  {}\n", path);
+/// Throws unless a planted slowdown makes each process exceed both limits of a VM start.
+void check_sensitivity(ProfiledHost& host, const CostTable& baseline) {
+  host.plant_slowdown(10'000'000, 4000);
+  const Costs costs = host.measure(kOperations.back());
+  for (std::size_t k = 0; k < costs.size(); ++k) {
+    const Cost limit = limit_for(kOperations.back(), baseline.back()[k]);
+    if (costs[k].instructions <= limit.instructions || costs[k].system_calls <= limit.system_calls)
+      throw BenchError(fmt::format("a planted slowdown of the {} went unnoticed", kProcesses[k]));
   }
 }
 
 }  // namespace
 
 int main(int argc, char** argv) {
-  const auto parser = vxs::cli11::make_app(
-      "Count the instructions and system calls per request in vxenstored's main thread");
+  const auto parser =
+      vxs::cli11::make_app("Count the instructions and system calls of vxenstored's processes");
   CLI::App& app = *parser;
   std::string build;
   std::string baseline;
-  unsigned operations = 2000;
-  double limit = 1.03;
   app.add_option("BUILD", build, "Build directory to measure")
       ->required()
       ->check(CLI::ExistingDirectory);
   app.add_option("BASELINE", baseline,
                  "Build directory, or saved output of this program, to compare with")
       ->check(CLI::ExistingPath);
-  app.add_option("--operations", operations, "Run this many operations of each type")
-      ->check(CLI::Range(10, 1'000'000));
-  bool files = false;
-  app.add_flag("--files", files, "List the source files that each operation executes");
-  app.add_option("--limit", limit,
-                 "Exit with 1 if the instruction ratio to BASELINE exceeds this value");
   try {
     vxs::cli11::parse(app, argc, argv);
-    vxs::support::require_package("valgrind", "command -v valgrind");
-    vxs::support::require_large_shared_memory();
-    const Costs costs = measure(build, operations);
-    if (files) print_files(costs);
-    if (baseline.empty()) {
-      print_costs(costs);
-      return 0;
-    }
-    const Costs expected = std::filesystem::is_directory(baseline) ? measure(baseline, operations)
-                                                                   : read_costs(baseline);
-    return compare(expected, costs, limit) ? 0 : 1;
+    support::require_package("valgrind", "command -v valgrind");
+    support::require_large_shared_memory();
+    if (baseline.empty()) return report(ProfiledHost(build).measure_all(), nullptr) ? 0 : 1;
+    const CostTable expected =
+        fs::is_directory(baseline) ? ProfiledHost(baseline).measure_all() : read_table(baseline);
+    ProfiledHost host(build);
+    if (!report(host.measure_all(), &expected)) return 1;
+    check_sensitivity(host, expected);
+    return 0;
   } catch (const CLI::ParseError& error) {
     return app.exit(error) == 0 ? 0 : 2;
   } catch (const std::exception& error) {
