@@ -12,6 +12,7 @@
 #include <functional>
 #include <map>
 
+#include "tests/integration/abuse/commit_time.hh"
 #include "tests/integration/abuse/requests.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
@@ -29,15 +30,6 @@ constexpr long kMiB = 1024 * 1024;
 /// on old versions of the tree.
 constexpr long kQuotaMultiple = 4;
 constexpr long kSnapshotLimit = 16 * kMiB;
-/// The CPU time by which guests may delay other clients. Unbounded work takes seconds.
-constexpr std::chrono::milliseconds kMaxDelay{250};
-
-inline void expect_bounded_delay([[maybe_unused]] microseconds actual,
-                                 [[maybe_unused]] microseconds control = {}) {
-#if !defined(VXS_ASAN) && !defined(VXS_TSAN)
-  EXPECT_LE(actual.count(), (2 * control + kMaxDelay).count()) << "control: " << control.count();
-#endif
-}
 
 inline std::string chain(std::string path, unsigned levels) {
   while (levels-- > 0) path += "/a";

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <atomic>
-#include <cstdlib>
 #include <fstream>
 
 #include "tests/support/daemon_ready.hh"
@@ -23,15 +22,15 @@ constexpr bool kEnforceLimits = true;
 /// round of measurement, whereas unrelated load affects only some rounds.
 constexpr int kRounds = 5;
 
-/// Returns 10 times the baseline plus 1 ms. The limit is relaxed tenfold unless VXS_THRESHOLDS=1.
-Latency latency_limit(const Latency& baseline) {
-  const int factor = std::getenv("VXS_THRESHOLDS") != nullptr ? 1 : 10;
-  const auto limit = [&](microseconds time) { return factor * (10 * time + milliseconds(1)); };
-  return {.median = limit(baseline.median), .p99 = limit(baseline.p99), .longest = {}};
+Latency latency_limit(const Latency& baseline, microseconds commit) {
+  return {.median = 10 * baseline.median + 4 * commit,
+          .p99 = 10 * baseline.p99 + 20 * commit,
+          .longest = microseconds::max()};
 }
 
 bool is_within_limit(const Latency& limit, const Latency& loaded) {
-  return loaded.median <= limit.median && loaded.p99 <= limit.p99;
+  return loaded.median <= limit.median && loaded.p99 <= limit.p99 &&
+         loaded.longest <= limit.longest;
 }
 
 }  // namespace
@@ -125,10 +124,6 @@ long Abuse::memory() const {
   return 0;
 }
 
-microseconds Abuse::daemon_cpu_wait() const {
-  return read_schedstat(daemon_->daemon_pid()).wait_time;
-}
-
 Latency Abuse::latency(FrameClient& client, const std::string& path, int samples) {
   const pid_t server = daemon_->daemon_pid();
   std::vector<microseconds> times;
@@ -154,26 +149,27 @@ Latency Abuse::latency(FrameClient& client, const std::string& path, int samples
           .longest = times.back()};
 }
 
-void Abuse::expect_low_latency() {
+void Abuse::expect_low_latency(microseconds commit) {
   constexpr int kReads = kEnforceLimits ? 2000 : 100;
-  const int factor = std::getenv("VXS_THRESHOLDS") != nullptr ? 1 : 10;
+  const Latency limit{.median = 10 * commit, .p99 = 10 * commit, .longest = 40 * commit};
   const std::pair<FrameClient*, std::string> readers[] = {
       {&dom0(), domain_path(kGoodDomid, "/key")}, {&good_guest(), "key"}};
   for (const auto& [reader, path] : readers) {
-    const Latency loaded = latency(*reader, path, kReads);
+    const Latency loaded = best_latency(*reader, path, limit, kReads);
     std::printf("  %s: median %ld us, p99 %ld us, max %ld us\n",
                 reader == &dom0() ? "dom0" : "guest", static_cast<long>(loaded.median.count()),
                 static_cast<long>(loaded.p99.count()), static_cast<long>(loaded.longest.count()));
     if (!kEnforceLimits) continue;
-    EXPECT_LT(loaded.p99, factor * milliseconds(2));
-    EXPECT_LT(loaded.longest, factor * milliseconds(10));
+    EXPECT_LE(loaded.p99.count(), limit.p99.count());
+    EXPECT_LE(loaded.longest.count(), limit.longest.count());
   }
 }
 
-Latency Abuse::best_latency(FrameClient& client, const std::string& path, const Latency& limit) {
-  Latency best = latency(client, path);
-  for (int round = 1; round < kRounds && !is_within_limit(limit, best); ++round) {
-    const Latency next = latency(client, path);
+Latency Abuse::best_latency(FrameClient& client, const std::string& path, const Latency& limit,
+                            int samples) {
+  Latency best = latency(client, path, samples);
+  for (int round = 1; kEnforceLimits && round < kRounds && !is_within_limit(limit, best); ++round) {
+    const Latency next = latency(client, path, samples);
     best = {.median = std::min(best.median, next.median),
             .p99 = std::min(best.p99, next.p99),
             .longest = std::min(best.longest, next.longest)};
@@ -193,6 +189,7 @@ void Abuse::expect_within_limit(const char* client_name, const Latency& baseline
 }
 
 long Abuse::measure_during(const std::function<void()>& attack, long memory_bound) {
+  const microseconds commit = kEnforceLimits ? commit_time() : microseconds{};
   const long memory_before = memory();
   std::atomic<bool> stop = false;
   std::atomic<bool> finished = false;
@@ -206,8 +203,8 @@ long Abuse::measure_during(const std::function<void()>& attack, long memory_boun
     finished = true;
   });
   eventually([&] { return iterations > 0 || finished; });
-  const Latency dom0_limit = latency_limit(dom0_baseline_);
-  const Latency good_limit = latency_limit(good_baseline_);
+  const Latency dom0_limit = latency_limit(dom0_baseline_, commit);
+  const Latency good_limit = latency_limit(good_baseline_, commit);
   Latency good_loaded;
   Latency dom0_loaded;
   try {

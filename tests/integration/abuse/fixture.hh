@@ -15,6 +15,7 @@
 #include <thread>
 #include <vector>
 
+#include "tests/integration/abuse/commit_time.hh"
 #include "tests/integration/abuse/requests.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
@@ -84,22 +85,21 @@ class Abuse : public testing::Test {
   /// iterations.
   long measure_during(const std::function<void()>& attack, long memory_bound = kMemoryBound);
 
-  /// Measures the READ latency of dom0 and the good guest, and checks that the p99 is below 2 ms
-  /// and the maximum below 10 ms. The limits are ten times higher unless VXS_THRESHOLDS=1.
-  void expect_low_latency();
+  /// Measures the READ latency of dom0 and the good guest, and checks that the p99 is at most 10
+  /// times `commit`, and the maximum at most 40 times. See commit_time().
+  void expect_low_latency(microseconds commit);
 
   /// The maximum memory growth that one guest may cause (docs/internals/security-tests.md).
   static constexpr long kMemoryBound = 24 * kMiB;
 
   /// Returns the daemon's private memory (RssAnon) in bytes.
   [[nodiscard]] long memory() const;
-  /// Returns the total time that the daemon's main thread has spent waiting for a CPU.
-  [[nodiscard]] microseconds daemon_cpu_wait() const;
 
  private:
   Latency latency(FrameClient& client, const std::string& path, int samples = 150);
   /// Repeats the measurement a few times while it exceeds `limit`, and returns the best values.
-  Latency best_latency(FrameClient& client, const std::string& path, const Latency& limit);
+  Latency best_latency(FrameClient& client, const std::string& path, const Latency& limit,
+                       int samples = 150);
   void expect_within_limit(const char* client_name, const Latency& baseline, const Latency& loaded,
                            const Latency& limit);
 

@@ -1,6 +1,6 @@
 // Tests that guests which stay within their quotas cannot delay other clients (see "Floods" in
-// docs/internals/security-tests.md). Concurrent READs must have a p99 below 2 ms and a maximum
-// below 10 ms, excluding the time that either side spent waiting for a CPU.
+// docs/internals/security-tests.md). The latency of concurrent READs is compared with the
+// attacker's own commit, and excludes the time that either side spent waiting for a CPU.
 //
 // IDs in test names, such as G7, refer to docs/internals/conformance.md.
 #include <atomic>
@@ -14,11 +14,6 @@ namespace vxs::abuse {
 namespace {
 
 constexpr int kWriters = 8;
-
-/// Returns one of 800 paths.
-std::string node_path(int number) {
-  return "w/" + std::to_string(number / 100 % 8) + "/" + std::to_string(number % 100);
-}
 
 class Flood : public Abuse, public testing::WithParamInterface<int> {
  protected:
@@ -40,13 +35,17 @@ class Flood : public Abuse, public testing::WithParamInterface<int> {
         }
       });
     }
-    expect_low_latency();
+    expect_low_latency(commit_time_);
     stop = true;
     for (auto& thread : threads) thread.join();
   }
   void add_attackers() {
     for (int i = 0; i < GetParam(); ++i) add_guest(kBadDomid + static_cast<std::uint32_t>(i));
+    commit_time_ = commit_time(guest(kBadDomid), daemon().daemon_pid());
   }
+
+ private:
+  microseconds commit_time_{};
 };
 
 INSTANTIATE_TEST_SUITE_P(Guests, Flood, testing::Values(1, kWriters),
@@ -63,7 +62,7 @@ TEST_P(Flood, Bug_G7_TransactionsWithEightyThousandEvents) {
   }
   flood([](FakeGuest& attacker) {
     const std::uint32_t tx = start_tx(attacker);
-    for (int i = 0; i < 800; ++i) (void)write(attacker, node_path(i), "v", tx);
+    for (int i = 0; i < 800; ++i) (void)write(attacker, flood_path(i), "v", tx);
     (void)commit(attacker, tx);
     (void)rm(attacker, "w");
     (void)mkdir(attacker, "w");
@@ -112,7 +111,7 @@ class Unread : public Abuse {
     const auto until = steady_clock::now() + time;
     int count = 0;
     for (; steady_clock::now() < until; ++count) {
-      EXPECT_EQ(write(guest, node_path(write_count_++), "v"), kOk);
+      EXPECT_EQ(write(guest, flood_path(write_count_++), "v"), kOk);
     }
     return count;
   }
@@ -154,14 +153,14 @@ TEST_F(Unread, Bug_G5_StoppedClientStaysConnectedAndGuestResumes) {
   const std::vector<Event> unread = stopped_client.drain();
   const std::set<Event> events(unread.begin(), unread.end());
   for (int i = 0; i < std::min(write_count(), 800); ++i) {
-    ASSERT_TRUE(events.contains({domain_path(kBadDomid, "/" + node_path(i)), "t"}) ||
+    ASSERT_TRUE(events.contains({domain_path(kBadDomid, "/" + flood_path(i)), "t"}) ||
                 events.contains({domain_path(kBadDomid, "/w"), "t"}))
-        << node_path(i);
+        << flood_path(i);
   }
-  EXPECT_EQ(write(guest(kBadDomid), node_path(1), "again"), kOk);
+  EXPECT_EQ(write(guest(kBadDomid), flood_path(1), "again"), kOk);
   const auto event = stopped_client.receive(kDefaultTimeout);
   ASSERT_TRUE(event);
-  EXPECT_EQ(event->payload, zstrings({domain_path(kBadDomid, "/" + node_path(1)), "t"}))
+  EXPECT_EQ(event->payload, zstrings({domain_path(kBadDomid, "/" + flood_path(1)), "t"}))
       << "the client should have caught up";
 }
 

@@ -342,17 +342,14 @@ TEST_F(HistoryQuota, FloodStaysWithinQuotaAndHidesNoChanges) {
   }));
   killed = true;
   daemon().kill9();
-  const auto own_wait = read_schedstat(::gettid()).wait_time;
   const auto begin = steady_clock::now();
   daemon().restart();
   const auto elapsed = std::chrono::duration_cast<milliseconds>(steady_clock::now() - begin);
-  const auto waited = daemon_cpu_wait() + read_schedstat(daemon().supervisor_pid()).wait_time +
-                      read_schedstat(::gettid()).wait_time - own_wait;
+  const microseconds restart_cpu_time = read_schedstat(daemon().daemon_pid()).cpu_time;
   std::printf("  serving again after %ld ms\n", static_cast<long>(elapsed.count()));
   stop = true;
   guest.join();
-  EXPECT_LT(elapsed, std::getenv("VXS_THRESHOLDS") != nullptr ? milliseconds(300)
-                                                              : milliseconds(3000) + waited);
+  expect_bounded_delay(restart_cpu_time);
   reconnect_dom0();
   EXPECT_EQ(write(dom0(), domain_path(kBadDomid, "/control"), std::to_string(++dom0_writes)), kOk);
   EXPECT_TRUE(eventually([&] { return status(dom0(), "history-lag-records") == 0; }));

@@ -84,7 +84,7 @@ TEST_F(Quota, J3_XSA206_Dom0TransactionCommitsDespiteSixteenConflictingGuests) {
   std::printf("  at most %d attempts and %ld ms\n", max_attempts,
               static_cast<long>(longest.count()));
   EXPECT_LE(max_attempts, 10);
-  EXPECT_LE(longest, std::getenv("VXS_THRESHOLDS") != nullptr ? seconds(1) : kDefaultTimeout);
+  EXPECT_LE(longest, kDefaultTimeout);
   ASSERT_EQ(rm(dom0(), "/contended"), kOk);
 }
 

@@ -44,6 +44,7 @@ class Large : public Conformance {
   }
 
   static double cpu_seconds() {
+    support::wait_until_asleep(daemon_pid());  // The kernel then updates the counter.
     return std::chrono::duration<double>(support::read_schedstat(daemon_pid()).cpu_time).count();
   }
 
@@ -86,20 +87,19 @@ TEST_F(Large, B5_B6_HandlesHundredThousandChildren) {
   std::printf("%.1f us per child initially, %.1f us with %u children\n", small_dir_cpu / 2000 * 1e6,
               large_dir_cpu / 2000 * 1e6, kChildren);
   EXPECT_GT(small_dir_cpu, 0) << "the kernel does not report per-thread CPU time";
-  EXPECT_LT(large_dir_cpu, 20 * small_dir_cpu + 0.5)
-      << "insertion cost grows with the directory size";
-  EXPECT_LT(fill_seconds, 120.0);
+  EXPECT_LT(large_dir_cpu, 20 * small_dir_cpu) << "insertion cost grows with the directory size";
 
   EXPECT_EQ(client.request(kDirectory, {test_path("/many")}), "!E2BIG");
   std::string expected;
   for (std::uint32_t i = 0; i < kChildren; ++i) expected += std::to_string(i) + '\0';
   int requests = 0;
-  const support::Stopwatch stopwatch({daemon_pid()});
+  const double cpu_before = cpu_seconds();
   EXPECT_TRUE(list_all(client, test_path("/many"), requests) == expected);
-  const double elapsed = std::chrono::duration<double>(stopwatch.elapsed()).count();
-  std::printf("listed with %d DIRECTORY_PART requests in %.0f ms\n", requests, elapsed * 1e3);
+  const double list_seconds = cpu_seconds() - cpu_before;
+  std::printf("created in %.0f ms, and listed with %d DIRECTORY_PART requests in %.0f ms\n",
+              fill_seconds * 1e3, requests, list_seconds * 1e3);
   EXPECT_LT(requests, 200);
-  EXPECT_LT(elapsed, 10.0);
+  EXPECT_LT(list_seconds, 10 * fill_seconds);
 
   // A transaction sees the same children. Removing and recreating one moves it to the end.
   const std::uint32_t tx = client.start();

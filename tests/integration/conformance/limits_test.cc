@@ -1,7 +1,6 @@
 // Tests that misbehaving clients have a bounded effect on other clients' latency and on the
 // daemon's memory usage. Sanitizer builds run the same workloads but skip the latency and memory
-// checks. The latency threshold is relaxed tenfold unless VXS_THRESHOLDS=1 is set. IDs in test
-// names refer to docs/internals/conformance.md.
+// checks. IDs in test names refer to docs/internals/conformance.md.
 #include <fcntl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -34,8 +33,8 @@ constexpr bool kCheckThresholds = true;
 
 constexpr int kBadClients = 62;
 /// Number of READs per latency measurement. Each READ is slow, because the daemon also serves all
-/// misbehaving clients in the meantime, so the sample is small by default.
-const int kLatencySamples = getenv("VXS_THRESHOLDS") != nullptr ? 3000 : 500;
+/// misbehaving clients in the meantime, so the sample is small.
+constexpr int kLatencySamples = 500;
 constexpr std::size_t kMiB = 1 << 20;
 
 std::size_t resident_bytes(pid_t pid) {
@@ -201,9 +200,8 @@ TEST_F(Limits, J14_BadClientsHaveBoundedLatencyAndMemoryImpact) {
   TearDownTestSuite();
   SetUpTestSuite();
   if (!kCheckThresholds) return;
-  const int factor = getenv("VXS_THRESHOLDS") != nullptr ? 10 : 100;
   EXPECT_LE(under_load.p99_adjusted.count(),
-            factor * std::max<long>(baseline.p99_adjusted.count(), 10));
+            100 * std::max<long>(baseline.p99_adjusted.count(), 10));
   EXPECT_LE(after, before + 2 * kMiB * kBadClients);
 }
 

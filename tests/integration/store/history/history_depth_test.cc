@@ -1,5 +1,6 @@
 // Guests control the depth of their nodes, so the cost of a record must be linear in its size
 // rather than quadratic or cubic in the path depth.
+#include <cstdio>
 #include <ctime>
 
 #include "tests/support/history/history_fixture.hh"
@@ -8,12 +9,6 @@ namespace vxs::history_test {
 namespace {
 
 constexpr int kDepth = 950;  // Allowed by the default quotas.
-// CPU time limit, more than ten times the measured value.
-#if defined(VXS_ASAN) || defined(VXS_TSAN)
-constexpr double kLimitSeconds = 20;
-#else
-constexpr double kLimitSeconds = 1;
-#endif
 
 std::string deep_path(int depth) {
   std::string path;
@@ -29,6 +24,15 @@ class HistoryDepthTest : public HistoryFixture {
     flush();
     return static_cast<double>(std::clock() - before) / CLOCKS_PER_SEC;
   }
+
+  // Compares the cost of the pending records with that of 1,000 writes to a shallow node.
+  void expect_cheap_flush() {
+    const double deep = flush_cpu_seconds();
+    for (int i = 0; i < 1000; ++i) scenario.write("/k", std::to_string(i));
+    const double shallow = flush_cpu_seconds();
+    std::printf("%.1f ms, against %.1f ms for the shallow writes\n", deep * 1e3, shallow * 1e3);
+    EXPECT_LT(deep, 80 * shallow);
+  }
 };
 
 TEST_F(HistoryDepthTest, Bug_ConflictCreatingDeepPathTakesLinearTime) {
@@ -39,7 +43,7 @@ TEST_F(HistoryDepthTest, Bug_ConflictCreatingDeepPathTakesLinearTime) {
     scenario.conflict(scenario.write_changes(scenario.at(1), deep_path(kDepth), "x"), 5, 1, "/k",
                       2);
   }
-  EXPECT_LT(flush_cpu_seconds(), kLimitSeconds);
+  expect_cheap_flush();
   EXPECT_EQ(git_ok(repository, "show failed^2:" + deep_path(kDepth).substr(1)), "x\n");
 }
 
@@ -52,7 +56,7 @@ TEST_F(HistoryDepthTest, Bug_MergeCreatingDeepPathTakesLinearTime) {
                     store::CommitKind::kMerge, 5, 1);
     scenario.remove("/d", 5);
   }
-  EXPECT_LT(flush_cpu_seconds(), kLimitSeconds);
+  expect_cheap_flush();
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
 }
 
@@ -64,7 +68,7 @@ TEST_F(HistoryDepthTest, Bug_BranchWritingToDeepDirectoryTakesLinearTime) {
     scenario.conflict({{store::ChangeKind::kWrite, deep_path(kDepth) + "/a", "x", {}, false}}, 5, 1,
                       "/k", 2);
   }
-  EXPECT_LT(flush_cpu_seconds(), kLimitSeconds);
+  expect_cheap_flush();
   EXPECT_EQ(git_ok(repository, "show failed^2:" + deep_path(kDepth).substr(1) + "/a"), "x\n");
 }
 
