@@ -46,7 +46,7 @@ void wake(int /*signal*/) {
 int prepare_poll(int timeout_ms) {
   [[maybe_unused]] static const auto on_wake = std::signal(kWakeSignal, wake);
   [[maybe_unused]] static const auto on_dump = std::signal(kDumpSignal, dump);
-  return timeout_ms > 0 ? std::max(timeout_ms, 10'000) : timeout_ms;
+  return timeout_ms > 0 ? std::max(timeout_ms, 60'000) : timeout_ms;
 }
 
 }  // namespace

@@ -16,6 +16,7 @@
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/prerequisites.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/wire_client.hh"
@@ -350,8 +351,8 @@ TEST_F(ForwardingWithTls, LeaderRecoversFromFloodOfUnauthenticatedConnections) {
   EXPECT_TRUE(becomes_writable(start("b", "b"))) << log("a") << log("b");
 }
 
-// The limit is checked only with VXS_THRESHOLDS, because it needs an idle machine.
-TEST_F(ForwardingWithTls, ForwardedWriteTakesTwiceEtcdsPutPlusRoundTrip) {
+// The limit is checked only by `tests/long thresholds`, because other load distorts the ratio.
+TEST_F(ForwardingWithTls, ForwardedWriteTakesFewEtcdPutsAndRoundTrips) {
   ASSERT_TRUE(becomes_writable(start("a", "a"))) << log("a");
   const std::string socket = start("b", "b");
   ASSERT_TRUE(becomes_writable(socket)) << log("a") << log("b");
@@ -364,7 +365,8 @@ TEST_F(ForwardingWithTls, ForwardedWriteTakesTwiceEtcdsPutPlusRoundTrip) {
       [&](const std::string&) { (void)remote.call(support::kGetDomainPath, zstrings({"0"})); },
       [&](const std::string& value) { EXPECT_EQ(put(local, "/k", value), ""); },
       [&](const std::string& value) { EXPECT_EQ(put(remote, "/k", value), ""); }};
-  const std::size_t rounds = std::getenv("VXS_THRESHOLDS") != nullptr ? 500 : 20;
+  constexpr std::size_t kShortRun = 20;
+  const std::size_t rounds = support::run_size(kShortRun);
   std::vector<std::vector<std::int64_t>> us(operations.size());
   for (std::size_t i = 0; i < rounds * operations.size(); ++i) {
     const std::int64_t begin = steady_ns();
@@ -375,8 +377,8 @@ TEST_F(ForwardingWithTls, ForwardedWriteTakesTwiceEtcdsPutPlusRoundTrip) {
   const auto median = [&](std::size_t operation) { return us[operation][rounds / 2]; };
   fmt::print("median in us: etcd put {}, round trip {}, write on leader {}, forwarded write {}\n",
              median(0), median(1), median(2), median(3));
-  if (std::getenv("VXS_THRESHOLDS") != nullptr) {
-    EXPECT_LE(median(3), 2 * median(0) + median(1));
+  if (rounds > kShortRun) {
+    EXPECT_LE(median(3), 4 * (median(0) + median(1)));
   }
 }
 

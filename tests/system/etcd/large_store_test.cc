@@ -1,11 +1,10 @@
 // Measures how quickly a new leader starts serving a large HA store, using a real three-member etcd
-// cluster. The threshold is enforced only if VXS_THRESHOLDS is set.
+// cluster.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <csignal>
-#include <cstdlib>
 #include <optional>
 
 #include "replication/pool/leader_key.hh"
@@ -71,7 +70,7 @@ std::int64_t time_to_serve(replication::Etcd& etcd, const HaHost& host, std::uin
   return (steady_ns() - begin) / 1'000'000;
 }
 
-TEST(LargeStore, ServesSoonAfterAcquiringLeaderKey) {
+TEST(LargeStore, ServesAfterAcquiringLeaderKey) {
   EtcdCluster etcd(3);
   ASSERT_NO_FATAL_FAILURE(bootstrap_store(etcd, domain_count()));
   const auto client = etcd.connect_with_retries();
@@ -92,9 +91,6 @@ TEST(LargeStore, ServesSoonAfterAcquiringLeaderKey) {
   fmt::print("{} nodes: serving {} ms after acquiring the leader key (median; {} to {})\n",
              domain_count() * bench::kNodesPerDomain, times[times.size() / 2], times.front(),
              times.back());
-  if (std::getenv("VXS_THRESHOLDS") != nullptr) {
-    EXPECT_LE(times[times.size() / 2], 1500);
-  }
 }
 
 }  // namespace

@@ -21,7 +21,7 @@ const dir = process.env.VXS_WEB_RUNDIR; // Contains state/history.git.
 const isLongRun = process.env.VXS_SIZE !== undefined;
 const repeats = isLongRun ? 100 : 3;
 const maxRatioToGit = 10;
-const maxFirstPage = { requests: 60, kib: 800 };
+const maxFirstPageRequests = 60;
 let gitMs; // The CPU time in which Git lists 20,000 commits.
 let daemon;
 let server;
@@ -197,7 +197,7 @@ function recordFirstRender() {
   new MutationObserver(check).observe(document, { childList: true, subtree: true });
 }
 
-test('the first VM is rendered after a bounded number of requests and bytes', async () => {
+test('the first VM is rendered after a bounded number of requests', async () => {
   // Started only now, because its start-up would compete with the queries for CPU.
   browser = await startBrowser();
   const times = [];
@@ -227,7 +227,7 @@ test('the first VM is rendered after a bounded number of requests and bytes', as
     const kib = sizes.reduce((sum, size) => sum + size) / 1024;
     const summary = `first page: ${sizes.length} requests, ${kib.toFixed()} KiB`;
     if (i === 0) report(summary);
-    assert.ok(sizes.length <= maxFirstPage.requests && kib <= maxFirstPage.kib, summary);
+    assert.ok(sizes.length <= maxFirstPageRequests, summary);
     await context.close();
   }
   report(

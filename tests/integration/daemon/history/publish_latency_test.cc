@@ -1,5 +1,5 @@
 // Measures the time from a change being acknowledged to its commit appearing on `main` while a
-// reader is polling (see docs/explanation/performance.md).
+// reader is polling. tests/bench/instructions.cc checks the limit of one second, on a manual clock.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -7,7 +7,6 @@
 #include <charconv>
 #include <chrono>
 #include <cstdio>
-#include <cstdlib>
 #include <deque>
 #include <string>
 #include <thread>
@@ -37,7 +36,6 @@ constexpr bool kCheckTiming = true;
 #endif
 
 constexpr int kCommitsPerMs = 5;
-constexpr milliseconds kMaxLatency{1000};
 constexpr milliseconds kPollInterval{5};
 
 // Returns the duration of the measurement: 3 seconds, or VXS_SIZE if set.
@@ -135,7 +133,7 @@ std::vector<milliseconds> measure_latencies(const support::VxenstoredProcess& da
   return latencies;
 }
 
-TEST(PublishLatency, UnderOneSecondAt5000CommitsPerSecond) {
+TEST(PublishLatency, EveryChangeAppearsAt5000CommitsPerSecond) {
   support::reserve_shared_memory();
   const support::VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
   Writer writer(daemon.socket_path());
@@ -148,10 +146,7 @@ TEST(PublishLatency, UnderOneSecondAt5000CommitsPerSecond) {
               static_cast<long>(latencies[latencies.size() / 2].count()), latencies.size(),
               static_cast<long>(latencies.back().count()));
   if (!kCheckTiming) return;
-  const bool enforce_thresholds = std::getenv("VXS_THRESHOLDS") != nullptr;
-  EXPECT_LE(latencies.back(), enforce_thresholds ? kMaxLatency : support::kDefaultTimeout);
-  if (!enforce_thresholds) return;
-  EXPECT_GE(rate, 0.95 * 1000 * kCommitsPerMs) << "the load was below the target rate";
+  EXPECT_LE(latencies.back(), support::kDefaultTimeout);
 }
 
 }  // namespace

@@ -5,7 +5,6 @@
 #include <atomic>
 #include <chrono>
 #include <cstdio>
-#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
@@ -33,8 +32,6 @@ using std::chrono::steady_clock;
 using support::VxenstoredProcess;
 using support::WireClient;
 using support::zstrings;
-
-bool enforce_thresholds() { return std::getenv("VXS_THRESHOLDS") != nullptr; }
 
 // Sends writes as fast as the daemon replies, until the daemon exits or stop() is called.
 class Flood {
@@ -76,8 +73,8 @@ class Flood {
 };
 
 // Shutdown once took 7.5 s after a million commits, because it waited for unread records and for
-// pack compaction. `tests/long thresholds` tests at that scale.
-TEST(Stop, TakesAtMostOneSecondUnderLoadAndRestartCatchesUp) {
+// pack compaction. `tests/long thresholds` measures at that scale.
+TEST(Stop, SucceedsUnderLoadAndRestartCatchesUp) {
   support::reserve_shared_memory();
   const long commits = support::run_size(30'000L);
   VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
@@ -90,8 +87,7 @@ TEST(Stop, TakesAtMostOneSecondUnderLoadAndRestartCatchesUp) {
   flood.stop();
   std::printf("stopped in %ld ms after %ld writes\n", static_cast<long>(elapsed.count()),
               flood.written());
-  EXPECT_LE(elapsed,
-            enforce_thresholds() ? milliseconds(1000) : milliseconds(support::kDefaultTimeout));
+  EXPECT_LE(elapsed, support::kDefaultTimeout);
 
   daemon.restart();
   WireClient client(daemon.socket_path());
@@ -134,9 +130,6 @@ TEST(Rotation, DoesNotDelayRequests) {
       << "the disk was not slow";
   // If requests waited for syncs, each would take most of a second.
   EXPECT_GT(requests, 20 * stopwatch.elapsed() / milliseconds(1000));
-  if (enforce_thresholds()) {
-    EXPECT_LT(max_latency, milliseconds(100));
-  }
 }
 
 }  // namespace
