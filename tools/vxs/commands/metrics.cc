@@ -8,6 +8,7 @@
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/health/health_snapshot.hh"
 #include "tools/vxs/health/metrics_text.hh"
+#include "tools/vxs/output/busy_notice.hh"
 #include "tools/vxs/web/listen.hh"
 #include "tools/vxs/web/metrics_server.hh"
 
@@ -26,6 +27,7 @@ int run(Context& context, const MetricsOptions& options) {
     if (const auto denied = client::connect_permission_error(location->socket)) {
       return report(context, *denied);
     }
+    cancel_busy_notice();
     const auto render = [&context] {
       const auto health = take_health_snapshot(context.common);
       if (!health) print_error(health.error());

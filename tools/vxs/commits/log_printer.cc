@@ -17,6 +17,7 @@
 #include "tools/vxs/commits/log_text.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/history_sync.hh"
+#include "tools/vxs/output/busy_notice.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
@@ -91,6 +92,7 @@ class LogPrinter {
         return tl::make_unexpected(head.error());
       }
       if (head) VXS_TRY(catch_up(cursors, std::exchange(limit, 0)));
+      cancel_busy_notice();
       if (context_.source.copy()) {
         VXS_TRY(wait_for_copy());
       } else if (context_.out.is_open()) {
