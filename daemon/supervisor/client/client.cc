@@ -430,7 +430,8 @@ void Client::handle_disconnect() {
     return register_events();
   }
   spdlog::error("supervisor (pid {}) exited unexpectedly: {}", supervisor_pid_,
-                managed_ ? "the service manager will restart both processes; clients stay connected"
+                managed_ ? "the service manager will restart both processes; clients stay "
+                           "connected, unless they have only just connected"
                          : "the daemon continues, but it cannot be updated and will not be "
                            "restarted after a crash");
   if (callbacks_.exited) callbacks_.exited();
