@@ -10,9 +10,9 @@ import time
 
 from page import UNFINISHED, Page, Row
 from runner import PASSED, Run
-from suites import ALONE, BOTH
+from suites import ALONE, BOTH, GATE
 
-PAGE = "docs/internals/release-tests.md"
+PAGE = "tests/gate/results.md"
 NOT_DOCUMENTS = (":!*.md", ":!docs/man", ":!docs/pictures")
 
 
@@ -58,10 +58,8 @@ def differs(root, *arguments):
     return subprocess.run(["git", "-C", root, "diff", "--quiet", *arguments], capture_output=True).returncode != 0
 
 
-def age(root, head, commit):
-    if differs(root, commit, head, "--", *NOT_DOCUMENTS, ":!tests"):
-        return "older code"
-    return "older tests" if differs(root, commit, head, "--", *NOT_DOCUMENTS) else ""
+def is_older(root, head, commit):
+    return differs(root, commit, head, "--", *NOT_DOCUMENTS, ":!tests")
 
 
 def check_out(root, source, head):
@@ -94,18 +92,12 @@ class Gate:
         except BlockingIOError:
             sys.exit("cannot run the gate: it is already running")
         self._commit = check_out(root, self._source, git(root, "rev-parse", "HEAD"))
-        self._age = functools.cache(functools.partial(age, root, self._commit))
-        self._page = Page(root / PAGE, suites, self._commit, self._age)
+        self._is_older = functools.cache(functools.partial(is_older, root, self._commit))
+        self._page = Page(root / PAGE, suites, self._commit, self._is_older)
 
     def _has_passed(self, name, keep_older):
         row = self._page.rows.get(name)
-        return bool(row) and row.result == PASSED and (keep_older or not self._age(row.commit))
-
-    def _is_due(self, name, keep_older):
-        row = self._page.rows.get(name)
-        if not row or row.result == UNFINISHED:
-            return True
-        return bool(self._age(row.commit)) and not self._has_passed(name, keep_older)
+        return bool(row) and row.result == PASSED and (keep_older or not self._is_older(row.commit))
 
     def _plan(self, names, ready):
         """Returns the suites to run. Those that only repeat a pass come last."""
@@ -140,9 +132,9 @@ class Gate:
         return not row.failed
 
     def run(self, names=(), minutes=math.inf, keep_older=False):
-        """Runs the named suites, or else all that are due. Returns whether the whole gate has passed."""
+        """Runs the named suites, or else the rest of the gate. Returns whether they all passed."""
         deadline = time.monotonic() / 60 + minutes
-        names = names or [suite.name for suite in self._suites if self._is_due(suite.name, keep_older)]
+        names = names or [name for name in GATE if not self._has_passed(name, keep_older)]
         ready = {stamp.name for stamp in self._stamps.iterdir() if stamp.read_text() == self._commit} - set(names)
         pending, running = self._plan(names, ready), {}
         self._page.write()
@@ -161,4 +153,4 @@ class Gate:
         for suite in pending:
             report(f"{suite.name}: not started; needs {', '.join(sorted(set(suite.needs) - ready)) or 'more time'}")
         report(self._page.summary())
-        return not pending and all(self._has_passed(suite.name, keep_older) for suite in self._suites)
+        return not pending and all(self._has_passed(name, keep_older) for name in names)

@@ -4,27 +4,28 @@ import dataclasses
 import re
 
 from runner import PASSED
+from suites import GATE
 
 UNFINISHED = "Not finished"
 COLUMNS = "| Suite | Commit | Size | Seed | Minutes | Result |\n|---|---|--:|--:|--:|---|\n"
 ROW = re.compile(r"^\| `(\S+)` \| `(\w+)` \|([ \d,]*)\|([ \d]*)\|([ \d.]*)\| \**([\w ]*\w)", re.MULTILINE)
-TEMPLATE = """# Release tests
+TEMPLATE = """# Log of the release gate
 
-`tests/long gate` writes this page, except for the notes, and resumes from it. See
-[the release gate](../../tests/gate/README.md). `tests/long` describes each suite and the unit of its
-size, and [Security tests](security-tests.md#advisories) maps each Xenstore advisory to its tests.
+[The gate](README.md) writes this page, except for the notes, and resumes from it. `tests/long`
+describes each suite and the unit of its size. Users should read the
+[summary](../../docs/reference/test-results.md).
 
 {summary}
 
-## Results
+## The gate
 
-A result is marked as older if more than documents changed between its commit and the one above.
-Suites overlap, so their minutes add up to more than the duration of the gate.
+A result is on older code if the product changed between its commit and the one above. Suites
+overlap, so their minutes add up to more than the duration of the gate.
 
-{results}
-## Not run
+{gate}
+## Other suites
 
-{not_run}
+{others}
 ## Earlier failures
 
 {failures}
@@ -45,10 +46,10 @@ class Row:
     def failed(self):
         return self.result not in (PASSED, UNFINISHED)
 
-    def text(self, age=""):
+    def text(self, is_older=False):
         result = self.result if self.result == PASSED else f"**{self.result}**"
         cells = [f"`{self.suite}`", f"`{self.commit}`", self.size and f"{self.size:,}", self.seed,
-                 self.result != UNFINISHED and f"{self.minutes:.1f}", result + (age and f", on {age}")]
+                 self.result != UNFINISHED and f"{self.minutes:.1f}", result + (", on older code" if is_older else "")]
         return "| " + " | ".join(str(cell or "") for cell in cells) + " |\n"
 
 
@@ -58,18 +59,18 @@ def parse(text):
             for suite, commit, size, seed, minutes, result in ROW.findall(text)]
 
 
-def table(header, lines):
-    return header + "".join(lines) if lines else "None.\n"
+def table(lines):
+    return COLUMNS + "".join(lines) if lines else "None.\n"
 
 
 class Page:
     """The latest row of each suite, and the failures that later runs have replaced.
 
-    `age(commit)` describes how a commit differs from `head`, and is empty if only documents do.
+    `is_older(commit)` returns whether a commit's product code differs from that of `head`.
     """
 
-    def __init__(self, path, suites, head, age):
-        self._path, self._suites, self._head, self._age = path, suites, head, age
+    def __init__(self, path, suites, head, is_older):
+        self._path, self._suites, self._head, self._is_older = path, suites, head, is_older
         latest, _, failures = self._read()[0].partition("\n## Earlier failures\n")
         names = {suite.name for suite in suites}
         self.rows = {row.suite: row for row in parse(latest) if row.suite in names}
@@ -86,23 +87,21 @@ class Page:
         self.write()
 
     def summary(self):
-        passed = [row for row in self.rows.values() if row.result == PASSED]
-        older = sum(bool(self._age(row.commit)) for row in passed)
-        failed = sum(row.failed for row in self.rows.values())
-        return (f"Suites at commit `{self._head}`: {len(passed) - older} passed, {older} passed on older "
-                f"code, {failed} failed, {len(self._suites) - len(passed) - failed} not run.")
+        rows = [self.rows[name] for name in GATE if name in self.rows]
+        passed = [row for row in rows if row.result == PASSED]
+        older = sum(self._is_older(row.commit) for row in passed)
+        failed = sum(row.failed for row in rows)
+        return (f"The gate at commit `{self._head}`: {len(passed) - older} passed, {older} passed on older "
+                f"code, {failed} failed, {len(GATE) - len(passed) - failed} not run.")
 
     def write(self):
-        results, not_run = [], []
+        gate, others = [], []
         for suite in self._suites:
-            if row := self.rows.get(suite.name):
-                results.append(row.text(self._age(row.commit)))
-            if not row or row.result == UNFINISHED:
-                state = "Running or interrupted" if row else "Not started"
-                not_run.append(f"| `{suite.name}` | {state} | {suite.description.format(f'{suite.size:,}')} |\n")
+            row = self.rows.get(suite.name)
+            line = row.text(self._is_older(row.commit)) if row else f"| `{suite.name}` | | | | | Not run |\n"
+            (gate if suite.name in GATE else others).append(line)
         partial = self._path.with_suffix(".partial")
         partial.write_text(TEMPLATE.format(
-            summary=self.summary(), results=table(COLUMNS, results),
-            not_run=table("| Suite | State | Purpose |\n|---|---|---|\n", not_run),
-            failures=table(COLUMNS, [row.text() for row in self._failures]), notes=self._read()[1]))
+            summary=self.summary(), gate=table(gate), others=table(others),
+            failures=table([row.text() for row in self._failures]), notes=self._read()[1]))
         partial.replace(self._path)

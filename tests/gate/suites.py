@@ -1,4 +1,4 @@
-"""The suites of tests/long, in the order of the release gate. The gate runs all of them."""
+"""The suites of tests/long, in the order in which they start, and those of the release gate."""
 
 import dataclasses
 import pathlib
@@ -13,7 +13,7 @@ SLEEPS, WAITS, ONE, BOTH, ALONE = 0.05, 0.4, 1, 2, 2.5
 class Suite:
     name: str
     group: str
-    minutes: float  # an estimate for `size`, on two idle CPUs with empty caches
+    minutes: float  # for `size`, on two 2.0 GHz cores with empty caches
     cpus: float
     description: str  # {} is the size
     script: str  # bash; runs in the source directory, after prelude.sh
@@ -41,75 +41,75 @@ SUITES = [
              done
              install_missing "${wanted[@]}" systemd-container podman runc
              tools/dev/promtool --download""", needs=()),
-    Suite("build", "platform", 12, BOTH, "Build all programs and tests",
+    Suite("build", "platform", 20, BOTH, "Build all programs and tests",
           "configure release -DVXS_STATIC=ON; compile release", needs=("tools",)),
 
     # Other platforms and builds.
-    Suite("trixie", "platform", 17, BOTH, "Run both README commands on a new Debian 13, as root",
+    Suite("trixie", "platform", 20, BOTH, "Run both README commands on a new Debian 13, as root",
           "tests/system/packages/on_debian --new --ccache --as root trixie", needs=("tools",)),
-    Suite("package-13", "platform", 8, BOTH, "Build the packages on Debian 13",
+    Suite("package-13", "platform", 14, BOTH, "Build the packages on Debian 13",
           """tests/system/packages/on_debian --ccache trixie tools/package deb --output build-package/trixie
              keep_packages 13 build-package/trixie""", needs=("tools",)),
     Suite("package", "platform", 8, BOTH, "Build the packages on Debian 12, and test their programs",
           """tools/package deb
              keep_packages 12 build-package
              tests/system/packages/binaries "$build" build-package/vxenstored_*.deb"""),
-    Suite("pool", "platform", 20, BOTH, "Create a pool of emulated Xen hosts, and start a VM",
+    Suite("pool", "platform", 27, BOTH, "Create a pool of emulated Xen hosts, and start a VM",
           on_pool(POOL_START), needs=("package",), locks="hosts-12"),
-    Suite("pool-faults", "platform", 24, BOTH, "In that pool, migrate a VM, and lose hosts and the quorum",
+    Suite("pool-faults", "platform", 50, BOTH, "In that pool, migrate a VM, and lose hosts and the quorum",
           on_pool(["--resume", *POOL_REST]), needs=("pool",), locks="hosts-12"),
-    Suite("pool-storage", "platform", 20, BOTH, "In that pool, test the HA store, LVM, a save and a post-mortem",
+    Suite("pool-storage", "platform", 35, BOTH, "In that pool, test the HA store, LVM, a save and a post-mortem",
           on_pool(["--resume", *POOL_STORAGE]), needs=("pool",), locks="hosts-12"),
-    Suite("load", "soak", 10, ALONE, "Run the default tests under CPU and disk load (runs: {})",
+    Suite("load", "soak", 20, ALONE, "Run the default tests under CPU and disk load (runs: {})",
           """unset VXS_SEED
              VXS_QUICK=1 tests/under_load $size "$build" -L '^(default|pool)$'""", 1),
-    Suite("bookworm", "platform", 8, BOTH,
+    Suite("bookworm", "platform", 20, BOTH,
           "Run both README commands on a new Debian 12, with a container's privileges",
           "tests/system/packages/on_debian --new --ccache --as container bookworm"),
-    Suite("old-release", "platform", 6, BOTH, "Build 0.4.0 from the Git history",
+    Suite("old-release", "platform", 10, BOTH, "Build 0.4.0 from the Git history",
           """old=${VXS_OLD_BUILD_DIR:-$(tests/integration/daemon/update/releases/build-old "$build")}
              echo "$old" >"$build/long/old-release"
           """),
-    Suite("ctest", "platform", 25, BOTH, "Run every ctest test with its full workload",
+    Suite("ctest", "platform", 35, BOTH, "Run every ctest test with its full workload",
           'unset VXS_SEED; tools/dev/run-ctest --strict "$build" -j $(($(nproc) + 3))'),
-    Suite("asan", "platform", 28, BOTH, "Run all tests that support ASan and UBSan",
+    Suite("asan", "platform", 45, BOTH, "Run all tests that support ASan and UBSan",
           "sanitize asan sanitize sanitize_long", needs=("tools",)),
-    Suite("tsan", "platform", 7, BOTH, "Run all tests that support TSan",
+    Suite("tsan", "platform", 11, BOTH, "Run all tests that support TSan",
           "sanitize tsan threads", needs=("tools",)),
-    Suite("tidy", "platform", 7, BOTH, "Run clang-tidy on every product source",
+    Suite("tidy", "platform", 25, BOTH, "Run clang-tidy on every product source",
           "tools/dev/lint --all", needs=("tools",)),
-    Suite("release", "platform", 22, BOTH, "Check that the packages are reproducible; build them with rpmbuild",
+    Suite("release", "platform", 49, BOTH, "Check that the packages are reproducible; build them with rpmbuild",
           'tests/system/packages/release "$build"'),
-    Suite("arm64", "platform", 10, BOTH, "Cross-compile, and run the core unit tests under qemu-user",
+    Suite("arm64", "platform", 29, BOTH, "Cross-compile, and run the core unit tests under qemu-user",
           "tests/system/packages/arm64", needs=("tools",)),
-    Suite("testing", "platform", 17, BOTH, "Run both README commands on a new Debian testing, as an ordinary user",
+    Suite("testing", "platform", 20, BOTH, "Run both README commands on a new Debian testing, as an ordinary user",
           "tests/system/packages/on_debian --new --as user testing", needs=("tools",)),
-    Suite("dev", "platform", 24, BOTH, "Check the syntax of each file separately, to find missing includes",
+    Suite("dev", "platform", 36, BOTH, "Check the syntax of each file separately, to find missing includes",
           "tools/dev/check-sources syntax", needs=("tools",)),
-    Suite("host-13", "platform", 40, ONE, "Test the package on an emulated Debian 13 Xen host",
+    Suite("host-13", "platform", 81, ONE, "Test the package on an emulated Debian 13 Xen host",
           "on_hosts 13 run", needs=("build", "package-13")),
 
-    Suite("upgrade", "platform", 5, ONE, "Upgrade stores and a pool from 0.4.0; return after failed updates",
+    Suite("upgrade", "platform", 11, ONE, "Upgrade stores and a pool from 0.4.0; return after failed updates",
           """use_old_release
              part upgrade_test
              part python3 tests/integration/daemon/update/releases/downgrade_test.py
              part python3 tests/integration/year/year_test.py --upgrade-from "$VXS_OLD_BUILD_DIR"
              part /usr/bin/python3 tests/system/etcd/pool_upgrade_test.py
              part /usr/bin/python3 tests/system/etcd/ha_history_test.py -k upgrade""", needs=("old-release",)),
-    Suite("host-upgrade", "platform", 15, ONE, "Upgrade an emulated Xen host from 0.4.0, with running guests",
+    Suite("host-upgrade", "platform", 20, ONE, "Upgrade an emulated Xen host from 0.4.0, with running guests",
           'use_old_release; on_hosts 12 run --upgrade-from "$VXS_OLD_BUILD_DIR"',
           needs=("package", "old-release"), locks="hosts-12"),
-    Suite("host", "platform", 35, ONE, "Test the package on an emulated Debian 12 Xen host",
+    Suite("host", "platform", 75, ONE, "Test the package on an emulated Debian 12 Xen host",
           "on_hosts 12 run", needs=("package",), locks="hosts-12"),
-    Suite("record", "platform", 8, ONE, "Record a sample of tests/recordings again, with HVM guests",
+    Suite("record", "platform", 14, ONE, "Record a sample of tests/recordings again, with HVM guests",
           'on_hosts 12 record --daemon vxenstored --output "$build/long/recordings" basic hvm',
           needs=("package",), locks="hosts-12"),
-    Suite("xen", "platform", 15, ONE, "Run all scenarios on Xen 4.17; the static programs; a Xenstore domain",
+    Suite("xen", "platform", 25, ONE, "Run all scenarios on Xen 4.17; the static programs; a Xenstore domain",
           """static=(--vxenstored "$build/static/vxenstored-static" --vxs "$build/static/vxs-static")
              part tests/system/xen/run --build "$build"
              part tests/system/xen/run "${static[@]}" guest kill9 history swap
              part tests/system/xen/run "${static[@]}" --xenstore-domain"""),
-    Suite("xen-trixie", "platform", 17, ONE, "Run all scenarios on Xen 4.20; a Xenstore domain; a PVH dom0",
+    Suite("xen-trixie", "platform", 32, ONE, "Run all scenarios on Xen 4.20; a Xenstore domain; a PVH dom0",
           """trixie='tests/system/packages/on_debian --ccache trixie'
              $trixie tools/quickstart
              part $trixie tests/system/xen/run
@@ -118,21 +118,21 @@ SUITES = [
              tests/system/xen/run pvh-dom0 --images build-pvh""", needs=("tools",)),
     Suite("xen-arm64", "platform", 8, ONE, "Run the scenarios and a dom0less guest on Xen for arm64",
           "tests/system/xen/run --arch arm64", needs=("arm64",)),
-    Suite("xl-pairs", "platform", 12, ONE, "Race pairs of xl commands on Xen, and compare all three daemons",
+    Suite("xl-pairs", "platform", 26, ONE, "Race pairs of xl commands on Xen, and compare all three daemons",
           'tests/system/xen/xl-pairs "$build"'),
-    Suite("container", "platform", 7, BOTH, "Build the Containerfile with Podman, and query its web UI",
+    Suite("container", "platform", 23, BOTH, "Build the Containerfile with Podman, and query its web UI",
           "tests/system/packages/container", needs=("tools",)),
     Suite("units", "platform", 2, WAITS, "Start, exercise, kill and stop every unit under a real systemd",
           'tests/system/systemd/systemd_test "$build"'),
-    Suite("pool-setup", "platform", 30, WAITS, "Follow the pool guide with failures and kills, on etcd 3.4",
+    Suite("pool-setup", "platform", 19, WAITS, "Follow the pool guide with failures and kills, on etcd 3.4",
           "use_old_release; /usr/bin/python3 tests/system/etcd/pool_guide_test.py Failures Variants Interruptions",
           needs=("old-release",)),
-    Suite("etcd-3.5", "platform", 40, WAITS, "Run the replication tests and the whole pool guide on etcd 3.5",
+    Suite("etcd-3.5", "platform", 31, WAITS, "Run the replication tests and the whole pool guide on etcd 3.5",
           """use_old_release
              part tests/system/etcd/with-etcd-3.5 replication_system_test
              part tests/system/etcd/with-etcd-3.5 /usr/bin/python3 tests/system/etcd/pool_guide_test.py""",
           needs=("old-release",), locks="etcd-3.5"),
-    Suite("excerpts", "platform", 4, ONE, "Diagnose one in {} of the recordings' excerpts and boundaries",
+    Suite("excerpts", "platform", 7, ONE, "Diagnose one in {} of the recordings' excerpts and boundaries",
           """for name in excerpt duration boundary; do
                part VXS_STRIDE=$size /usr/bin/python3 tests/integration/recordings/${name}_test.py
              done""", 7),
@@ -147,7 +147,7 @@ SUITES = [
              sized 'size * 2' supervisor_crash_test --gtest_filter='*.DoesNotLeakOverManyRestarts'
              sized 'size / 2' supervisor_crash_test --gtest_filter='-*.DoesNotLeakOverManyRestarts'
              sized size session_crash_test --gtest_filter='SessionKill.*'""", 1000),
-    Suite("crash-points", "soak", 3, ONE, "Crash at each crash point, with and without guests (rounds: {})",
+    Suite("crash-points", "soak", 1, ONE, "Crash at each crash point, with and without guests (rounds: {})",
           """for mode in '' '--clients 8 --guests 8' '--clients 8 --ha-store' \
                '--clients 4 --guests 4 --directory /tmp --slow-disk'; do
                part kill_soak --seed $VXS_SEED --crash-points $size $mode
@@ -163,7 +163,7 @@ SUITES = [
           """sized size collusion_test --gtest_filter='*.Random*'
              sized 'size * 50000' transport_test --gtest_filter='*Hostile*'
              sized 'size / 80' abuse_test --gtest_filter='MinimalJournal.*:SmallRun.*'""", 2000),
-    Suite("storage", "soak", 3, ONE, "Kill {} journal workloads; cut the history's power; kill its writer",
+    Suite("storage", "soak", 4, ONE, "Kill {} journal workloads; cut the history's power; kill its writer",
           """sized size journal_integration_test --gtest_filter='*/JournalCrashes.*'
              for ((series = 0; series * 250 < size; series++)); do
                part VXS_SEED=$((VXS_SEED + series)) history_power_cut_test
@@ -171,11 +171,11 @@ SUITES = [
              sized 'size / 10' history_integration_test --gtest_filter='*EveryReader*'""", 500),
     Suite("year", "soak", 3, ONE, "Check the history during {} random years in a host's life",
           "sized size python3 tests/integration/year/year_test.py", 2),
-    Suite("simulation", "soak", 3, ONE, "Simulate {} fault schedules of an HA store; failovers; disk locks",
+    Suite("simulation", "soak", 5, ONE, "Simulate {} fault schedules of an HA store; failovers; disk locks",
           """sized size replication_integration_test --gtest_filter='Simulation.*:SimulatedSchedules.*'
              sized 'size / 2000' app_integration_test --gtest_filter='Failover.*'
              sized 'size / 500' replication_test --gtest_filter='PoolLockModel.*'""", 100_000),
-    Suite("replication", "soak", 12, ONE,
+    Suite("replication", "soak", 17, ONE,
           "Inject {} faults into an HA store, and race for a disk, on etcd 3.4 and 3.5",
           """for etcd in '' tests/system/etcd/with-etcd-3.5; do
                sized size $etcd replication_system_test --gtest_filter='HaStore.*Faults'
@@ -197,7 +197,7 @@ SUITES = [
     Suite("defects", "soak", 15, BOTH, "Fuzz each planted defect for up to {} s",
           "tests/fuzz/plant --seconds $size", 900, needs=("tools",)),
 
-    Suite("footprint", "perf", 15, ONE,
+    Suite("footprint", "perf", 19, ONE,
           "Check memory during {} requests and in 128 MiB, and the history's size limits",
           """sized size footprint_test --gtest_filter='Footprint.MemoryStaysFlat*'
              sized 128 footprint_test --gtest_filter='Footprint.*MemoryLimit'
@@ -225,3 +225,8 @@ SUITES = [
     Suite("copies", "perf", 10, ALONE, "Measure the lag and the cost of the histories' copies with 3 and {} hosts",
           "/usr/bin/python3 tests/system/etcd/measure_copies.py 3 $size", 32),
 ]
+
+# About five hours. `ctest` includes the instruction counts.
+GATE = """tools build package pool old-release ctest asan tsan upgrade host-upgrade host units kills
+          crash-points differential transactions hostile storage year simulation replication procedures
+          fuzz fuzz-core""".split()

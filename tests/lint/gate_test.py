@@ -12,14 +12,15 @@ import unittest
 
 from gate import PAGE, git, next_suite, with_needs
 from page import parse
-from suites import ALONE, ONE, ROOT, SUITES, WAITS, Suite
+from suites import ALONE, GATE, ONE, ROOT, SUITES, WAITS, Suite
 
 # Each suite logs its name, and runs the file of that name in $CONTROL.
 TRIVIAL_SUITES = """
 def trivial(name, minutes, **options):
     return Suite(name, "soak", minutes, BOTH, "Test", f'echo {name} >>"$CONTROL/ran"; . "$CONTROL/{name}"', **options)
 SUITES = [trivial("build", 1, needs=()), trivial("a", 1, size=1000), trivial("b", 1000, needs=("a",)),
-          trivial("c", 1)]
+          trivial("c", 1), trivial("other", 1)]
+GATE = ["build", "a", "b", "c"]
 """
 
 
@@ -34,10 +35,8 @@ class Plan(unittest.TestCase):
             for path in re.findall(r"(?<![\w/])(?:tests|tools)/[\w/.-]+", suite.script):
                 self.assertTrue((ROOT / path).exists(), path)
 
-    def test_page_accounts_for_every_suite(self):
-        for suite in SUITES:
-            self.assertTrue(f"| `{suite.name}` |" in (ROOT / PAGE).read_text(),
-                            f"the page lacks {suite.name}: run tests/long gate --minutes 0")
+    def test_gate_includes_what_its_suites_need(self):
+        self.assertCountEqual([suite.name for suite in with_needs(SUITES, GATE, set())], GATE)
 
     def test_cited_suites_exist(self):
         known = {"gate", *(suite.name for suite in SUITES), *(suite.group for suite in SUITES)}
@@ -70,7 +69,7 @@ class Command(unittest.TestCase):
             shutil.copytree(ROOT / directory, self.root / directory)
         shutil.copy(ROOT / "tests/long", self.root / "tests")
         shutil.copy(ROOT / ".gitignore", self.root)
-        (self.root / PAGE).parent.mkdir(parents=True)
+        (self.root / PAGE).unlink(missing_ok=True)
         git(self.root, "init", "--quiet")
         self.commit("tests/gate/suites.py", TRIVIAL_SUITES)
 
@@ -81,7 +80,7 @@ class Command(unittest.TestCase):
         git(self.root, "-c", "user.name=test", "-c", "user.email=test@example.org", "commit", "-m", name)
 
     def start(self, arguments, **scripts):
-        for name in "ran", "build", "a", "b", "c":
+        for name in "ran", "build", "a", "b", "c", "other":
             (self.control / name).write_text(scripts.get(name, ""))
         return subprocess.Popen([sys.executable, self.root / "tests/long", *arguments.split()], text=True,
                                 env=os.environ | {"CONTROL": str(self.control)},
@@ -99,7 +98,7 @@ class Command(unittest.TestCase):
 
     def test_resumes_after_the_time_limit(self):
         self.expect("gate --minutes 500", 1, "build a c")
-        self.assertIn("| `b` | Not started |", self.page())
+        self.assertIn("| `b` | | | | | Not run |", self.page())
         self.commit(PAGE, "A note.\n")
         self.expect("gate", 0, "b")
         page = self.page()
@@ -118,7 +117,7 @@ class Command(unittest.TestCase):
                 process.kill()
                 fifo.read()
         self.assertIn("already running", second)
-        self.assertIn("| `c` | Running or interrupted |", self.page())
+        self.assertEqual(parse(self.page())[-1].result, "Not finished")
         shutil.rmtree(self.root / "build-gate")
         self.expect("gate", 0, "build c")
 
@@ -126,7 +125,6 @@ class Command(unittest.TestCase):
         self.expect("gate", 1, "build a b c rest", c='part false; echo rest >>"$CONTROL/ran"')
         failure = parse(self.page())[-1]
         self.assertEqual(failure.result, "Failed")
-        self.expect("gate", 1, "")
         self.commit("fix.cc")
         self.expect("gate", 0, "build c a b", c=f"[ $VXS_SEED = {failure.seed} ]")
         self.assertEqual(parse(self.page().partition("## Earlier failures")[2]), [failure])
@@ -140,18 +138,24 @@ class Command(unittest.TestCase):
                     c="python3 -m unittest -k nothing json || true")
         self.assertEqual(self.page().count("Skipped tests"), 2)
 
-    def test_only_code_makes_results_older(self):
+    def test_only_product_code_makes_results_older(self):
         self.expect("gate", 0, "build a b c")
         self.commit("README.md")
         self.expect("gate", 0, "")
         self.commit("tests/fix.cc")
-        self.expect("gate --keep-older", 0, "")
-        self.assertEqual(self.page().count("Passed, on older tests"), 4)
+        self.expect("gate", 0, "")
         self.commit("fix.cc")
-        self.expect("gate c", 1, "build c", c="[ -e fix.cc ]")
+        self.expect("gate c", 0, "build c", c="[ -e fix.cc ]")
         self.assertEqual(self.page().count("Passed, on older code"), 2)
+        self.expect("gate --keep-older", 0, "")
         (self.root / "fix.cc").write_text("uncommitted")
         self.expect("gate", 1, "")
+
+    def test_other_suites_are_logged_but_do_not_count(self):
+        self.expect("gate other", 1, "build other", other="false")
+        self.expect("gate", 0, "a b c")
+        self.assertIn("4 passed, 0 passed on older code, 0 failed, 0 not run", self.page())
+        self.assertEqual(parse(self.page().partition("## Other suites")[2])[0].result, "Failed")
 
     def test_documents_that_a_suite_writes_reach_the_working_tree(self):
         self.commit("README.md")
