@@ -8,7 +8,7 @@ import subprocess
 import sys
 import time
 
-from page import UNFINISHED, Page, Row
+from page import Page, Row
 from runner import PASSED, Run
 from suites import ALONE, BOTH, GATE
 
