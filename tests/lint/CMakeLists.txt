@@ -19,6 +19,9 @@ vxs_add_test(conformance_doc COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/conformance
 # The files, functions and tests mentioned in the documentation exist.
 vxs_add_test(docs_check COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/docs-check)
 
+# The generated parts of docs/reference match their sources.
+vxs_add_test(rendered_reference COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/render-reference --check)
+
 # The patches in tests/fuzz/defects apply together, and cover every advisory.
 vxs_add_test(planted_defects PYTHON planted_defects_test.py)
 

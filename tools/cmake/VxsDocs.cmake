@@ -1,5 +1,5 @@
-# The target `docs` writes copies of four documents to BUILD_DIR/docs, completed with the parts that
-# are derived from the code. These copies are the ones that are installed.
+# The target `docs` completes the documents that are partly derived from the code, and collects the
+# documentation for installation. It writes to BUILD_DIR/docs.
 find_program(VXS_PYTHON python3 REQUIRED NO_CMAKE_FIND_ROOT_PATH)
 set(VXS_DOCS_DIR ${PROJECT_BINARY_DIR}/docs)
 
@@ -18,6 +18,15 @@ add_custom_command(
   DEPENDS tools/dev/conformance-doc docs/internals/conformance.md ${vxs_test_sources}
   VERBATIM)
 
-add_custom_target(docs DEPENDS ${VXS_DOCS_DIR}/vxs.schema.json ${VXS_DOCS_DIR}/conformance.md)
+file(GLOB_RECURSE vxs_documents CONFIGURE_DEPENDS
+  ${PROJECT_SOURCE_DIR}/docs/[A-Za-z]* ${PROJECT_SOURCE_DIR}/tools/monitoring/[A-Za-z]*)
+add_custom_command(
+  OUTPUT ${VXS_DOCS_DIR}/installed/README.md
+  COMMAND ${VXS_PYTHON} ${PROJECT_SOURCE_DIR}/tools/packaging/collect-docs ${VXS_DOCS_DIR}
+  DEPENDS tools/packaging/collect-docs README.md CHANGELOG.md SECURITY.md ${vxs_documents}
+    ${VXS_DOCS_DIR}/vxs.schema.json ${VXS_DOCS_DIR}/conformance.md
+  VERBATIM)
+
+add_custom_target(docs DEPENDS ${VXS_DOCS_DIR}/installed/README.md)
 # A build of only the programs can then be installed, and the tests of vxs find the schema.
 add_dependencies(vxs docs)

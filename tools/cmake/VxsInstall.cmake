@@ -52,12 +52,7 @@ install(PROGRAMS systemd/create-users systemd/git-as-owner systemd/launch
 install(FILES systemd/vxenstored.sysusers.conf DESTINATION lib/sysusers.d RENAME vxenstored.conf)
 install(FILES systemd/vxenstored.tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME vxenstored.conf)
 
-install(FILES docs/README.md docs/tutorial.md TYPE DOC)
-install(DIRECTORY docs/how-to docs/reference docs/explanation docs/internals tools/monitoring
-  TYPE DOC PATTERN metrics.md EXCLUDE PATTERN conformance.md EXCLUDE)
-install(FILES ${VXS_DOCS_DIR}/metrics.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/reference)
-install(FILES ${VXS_DOCS_DIR}/conformance.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/internals)
-install(FILES docs/vxenstored.toml.example DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
+install(DIRECTORY ${VXS_DOCS_DIR}/installed/ TYPE DOC)
 install(FILES ${VXS_DOCS_DIR}/vxs.schema.json DESTINATION ${CMAKE_INSTALL_DATADIR}/vxenstored)
 install(PROGRAMS tools/xenstore-domain/build tools/xenstore-domain/init
   DESTINATION ${CMAKE_INSTALL_DATADIR}/vxenstored/xenstore-domain)

@@ -36,9 +36,10 @@ build_packages=("${product_packages[@]}" libgtest-dev libgmock-dev libbenchmark-
   mold)
 
 # A plain tools/check skips the tests that need these: Xen's boot and hotplug scripts, packet traces,
-# shell completion, file systems that can be made to fail or hang, and the labels of the web UI.
+# shell completion, file systems that can be made to fail or hang, the labels of the web UI, and the
+# rendered manual pages.
 optional_packages=(xen-utils e2fsprogs tshark fish zsh python3-jsonschema python3-pyxs curl bindfs
-  procps nodejs systemd iproute2)
+  procps nodejs systemd iproute2 mandoc)
 
 # Node.js builds from other sources include npm.
 node_packages=()
