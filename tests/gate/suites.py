@@ -229,4 +229,4 @@ SUITES = [
 # About five hours. `ctest` includes the instruction counts.
 GATE = """tools build package pool old-release ctest asan tsan upgrade host-upgrade host units kills
           crash-points differential transactions hostile storage year simulation replication procedures
-          fuzz fuzz-core""".split()
+          packages fuzz fuzz-core""".split()
