@@ -86,7 +86,7 @@ SUITES = [
           "tests/system/packages/on_debian --new --as user testing", needs=("tools",)),
     Suite("dev", "platform", 36, BOTH, "Check the syntax of each file separately, to find missing includes",
           "tools/dev/check-sources syntax", needs=("tools",)),
-    Suite("host-13", "platform", 81, ONE, "Test the package on an emulated Debian 13 Xen host",
+    Suite("host-13", "platform", 95, ONE, "Test the package on an emulated Debian 13 Xen host",
           "on_hosts 13 run", needs=("build", "package-13")),
 
     Suite("upgrade", "platform", 11, ONE, "Upgrade stores and a pool from 0.4.0; return after failed updates",
@@ -99,7 +99,7 @@ SUITES = [
     Suite("host-upgrade", "platform", 20, ONE, "Upgrade an emulated Xen host from 0.4.0, with running guests",
           'use_old_release; on_hosts 12 run --upgrade-from "$VXS_OLD_BUILD_DIR"',
           needs=("package", "old-release"), locks="hosts-12"),
-    Suite("host", "platform", 75, ONE, "Test the package on an emulated Debian 12 Xen host",
+    Suite("host", "platform", 85, ONE, "Test the package on an emulated Debian 12 Xen host",
           "on_hosts 12 run", needs=("package",), locks="hosts-12"),
     Suite("record", "platform", 14, ONE, "Record a sample of tests/recordings again, with HVM guests",
           'on_hosts 12 record --daemon vxenstored --output "$build/long/recordings" basic hvm',

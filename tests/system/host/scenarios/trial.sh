@@ -60,6 +60,10 @@ define_guest test1
 guest=0
 touch /root/mismatches
 follow 1
+# An unattended upgrade of Xen's tools does this.
+socket=$(stat -c '%i %w' /run/xenstored/socket)
+run systemctl restart xen
+check 'no second daemon has replaced the socket' equal "$(stat -c '%i %w' /run/xenstored/socket)" "$socket"
 check_unit_owns_daemon
 follow 2
 for step in 3 4; do
