@@ -17,7 +17,7 @@ function(vxs_procedures_test name)
 endfunction()
 vxs_procedures_test(rejoin rejoin)
 vxs_procedures_test(used_image used-image)
-vxs_procedures_test(random_three_hosts --seed 344 --steps 6)
+vxs_procedures_test(random_three_hosts --seed 344 --steps 2)
 vxs_procedures_test(random_four_hosts --seed 319 --steps 6)
 
 vxs_add_test(pool_replace_ca

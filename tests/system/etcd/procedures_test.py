@@ -60,6 +60,16 @@ def start_all(admin, rng):
     return (f"start! {vm} {rng.choice(sorted(admin.model.on))}" for vm in VMS)
 
 
+def return_unseen(model):
+    """Boots the old members while the restored one is off. Independent steps almost never do that."""
+    restored, = ETCD_HOSTS & model.on
+    yield from (f"release! {host}" for host in sorted(model.cluster.members - model.on)[:1])
+    yield f"write! {restored}"
+    if old := sorted(ETCD_HOSTS - model.on):  # The advice may have led to their boot.
+        yield f"kill {restored}"
+        yield f"boot {' '.join(old)}"
+
+
 def random_schedule(admin, rng, count):
     """Yields each step once the previous one has run. In the end, every VM and the HA store must work."""
     yield from start_all(admin, rng)
@@ -68,6 +78,8 @@ def random_schedule(admin, rng, count):
                  if (choices := list(arguments))}
         name, = rng.choices(list(steps), [weight for weight, _ in steps.values()])
         yield " ".join([name + "!" * (name in REFUSABLE and rng.random() < 0.7), *rng.choice(steps[name][1])])
+        if name == "restore" and len(ETCD_HOSTS - admin.model.on) == 2 and rng.random() < 0.5:
+            yield from return_unseen(admin.model)
         if name == "start" and admin.model.has_quorum():
             yield f"write! {min(admin.model.serving())}"
     yield "repair"
