@@ -124,7 +124,7 @@ TEST(Bench, MeasuresSupervisorDaemonAndHistoryProcess) {
 
 TEST(Bench, SystemdStoresClientsAndItsCpuTimeIsCounted) {
   if (!std::filesystem::exists(kInstalledSystemd)) support::missing_package("systemd");
-  if (!PrivateSystemd::is_permitted()) GTEST_SKIP() << "creates a cgroup, which requires root";
+  if (!PrivateSystemd::is_permitted()) support::missing_privilege("a writable cgroup");
   Server server({.systemd = kInstalledSystemd});
   const std::string descriptors =
       "/proc/" + std::to_string(support::children_of(::getpid()).back()) + "/fd";
