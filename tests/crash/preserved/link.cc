@@ -39,7 +39,6 @@ class SocketLink : public Link {
       if (received < 0) return errno == EAGAIN || errno == EINTR;
       if (received == 0) return false;
       bytes.append(chunk.data(), static_cast<std::size_t>(received));
-      if (static_cast<std::size_t>(received) < chunk.size()) return true;
     }
     return true;
   }

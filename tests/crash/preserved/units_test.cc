@@ -1,8 +1,10 @@
 // Unit tests for the components of the soak test.
 #include <gtest/gtest.h>
+#include <sys/socket.h>
 
 #include <string>
 
+#include "tests/crash/preserved/link.hh"
 #include "tests/crash/preserved/pause_recorder.hh"
 #include "tests/crash/preserved/request_tracker.hh"
 #include "tests/crash/preserved/resources.hh"
@@ -179,6 +181,17 @@ TEST(PauseRecorderTest, RecordsLongestWaitAndRecoveryTimePerKill) {
   pauses.finish();
   EXPECT_EQ(pauses.max_waits(), (std::vector<double>{8, 0}));
   EXPECT_EQ(pauses.recovery_times(), (std::vector<double>{7, 2}));
+}
+
+// Otherwise, a client that got its last reply just before a kill would still count as connected.
+TEST(SocketLinkTest, ReportsACloseThatFollowsData) {
+  int fds[2];
+  ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
+  const auto link = make_socket_link(fds[0]);
+  ASSERT_EQ(make_socket_link(fds[1])->send("reply"), 5);
+  std::string bytes;
+  EXPECT_FALSE(link->receive(bytes));
+  EXPECT_EQ(bytes, "reply");
 }
 
 TEST(LeakDetectorTest, DetectsGrowthBeyondSlack) {
