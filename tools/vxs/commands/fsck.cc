@@ -78,8 +78,10 @@ class ProblemReporter {
                       plural(counts.blobs, "value"),
                       problem_count_ == 0 ? "no problems" : plural(problem_count_, "problem")));
     }
-    return problem_count_ == 0 ? kExitOk : kExitFailure;
+    return exit_code();
   }
+
+  [[nodiscard]] int exit_code() const { return problem_count_ == 0 ? kExitOk : kExitFailure; }
 
  private:
   Context& context_;
@@ -157,8 +159,8 @@ int run(Context& context, const FsckOptions& options) {
   reader::CheckCounts counts;
   std::error_code error;
   if (has_journal && !std::filesystem::exists(location->history_dir, error) && !error) {
-    reporter.print_note("history: no repository at " + location->history_dir);
-    return reporter.finish(counts);
+    reporter.print_note("history: not checked: no repository at " + location->history_dir);
+    return context.json() ? reporter.finish(counts) : reporter.exit_code();
   }
   const auto repository = open_repository(location->history_dir);
   if (!repository) return report(context, repository.error());
@@ -177,6 +179,7 @@ int run(Context& context, const FsckOptions& options) {
     reporter.print_note("history: nothing was repaired, because no epoch is damaged");
     return exit_code;
   }
+  reporter.print_note("history: waiting for the daemon to repair it; this can take minutes");
   context.out.flush();
   if (const auto repaired = set_epochs_aside(*location, epochs); !repaired)
     return report(context, repaired.error());

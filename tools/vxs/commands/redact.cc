@@ -245,6 +245,12 @@ class Redactor {
     }
     out_.write(pool_copies_);
     out_.write("Archives and clones keep any values that they have already received.\n");
+    // In most other commands, a path selects a subtree.
+    if (options_.path && !rules_[0].ends_with("/**")) {
+      out_.write(
+          fmt::format("The nodes below {} are not redacted. To include them, specify '{}/**'.\n",
+                      rules_[0], rules_[0] == "/" ? "" : rules_[0]));
+    }
     out_.flush();
   }
 

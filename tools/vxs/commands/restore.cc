@@ -589,8 +589,7 @@ int run(Context& context, const RestoreOptions& options) {
   if (const std::string message = foreign_history_error(*location, context.source.daemon());
       !message.empty() && !options.force) {
     // Do not suggest --force for a history that cannot be used at all, such as a report.
-    if (const auto history = open_history_for_update(context);
-        !history && history.error().kind == Error::Kind::kRejected)
+    if (const auto history = open_history_for_update(context); !history)
       return report(context, history.error());
     return report(context, rejected(message));
   }

@@ -277,6 +277,10 @@ TEST_F(DaemonTest, Bug_FsckChecksJournalOfGivenStateDirectory) {
   EXPECT_THAT(vxs({"--state-dir", copy.path(), "fsck"}).out, HasSubstr("not found in " + journal));
   copy_from_daemon(*daemon_, daemon_->journal_dir(), journal);
   EXPECT_EQ(vxs({"--state-dir", copy.path(), "fsck"}).exit_code, 0);
+  ASSERT_GT(std::filesystem::remove_all(copy.path() + "/history.git"), 0U);
+  const VxsResult journal_only = vxs({"--state-dir", copy.path(), "fsck"});
+  EXPECT_THAT(journal_only.out, HasSubstr("history: not checked"));
+  EXPECT_THAT(journal_only.out, testing::Not(HasSubstr("no problems")));
   ASSERT_TRUE(corrupt_file_containing(journal, "needle"));
   const VxsResult damaged = vxs({"--state-dir", copy.path(), "fsck"});
   EXPECT_EQ(damaged.exit_code, 1) << damaged.out;

@@ -101,6 +101,15 @@ TEST_F(RedactCommandTest, DeletesOnlyAffectedEpochsAndTheirCopies) {
   EXPECT_THAT(vxs({"redact", "--yes", "/tool/x"}).out, HasSubstr("Deleted 0 epochs."));
 }
 
+TEST_F(RedactCommandTest, SaysThatAPathExcludesItsChildren) {
+  put("/tool/db/login", "hunter2");
+  EXPECT_THAT(vxs({"redact", "--dry-run", "/"}).out, HasSubstr("specify '/**'"));
+  EXPECT_THAT(vxs({"redact", "--yes", "/tool/db"}).out, HasSubstr("specify '/tool/db/**'"));
+  ASSERT_TRUE(has_secret());
+  EXPECT_THAT(vxs({"redact", "--yes", "/tool/db/**"}).out, testing::Not(HasSubstr("nodes below")));
+  EXPECT_FALSE(has_secret());
+}
+
 TEST_F(RedactCommandTest, AsksAgainBeforeDeletingMoreAndCanBeRepeated) {
   put("/tool/other", "1");
   EXPECT_THAT(redact_on_terminal([] { return ""; }), HasSubstr("nothing was changed\r\nexit 1"));
