@@ -118,24 +118,28 @@ Result<Instance> Investigator::find(const std::string& vm) const {
   // A domain can take over the domain path of an earlier one.
   if (const std::string prefix = fmt::format("dom{}@", found.domid); vm.starts_with(prefix))
     seq = std::max(seq, parse_integer<Seq>(vm.substr(prefix.size())).value_or(0));
+  return find(found.domid, seq, found.to_seq);
+}
+
+Result<Instance> Investigator::find(DomId domid, Seq seq, Seq snapshot_seq) const {
   std::optional<Instance> result;
   InstanceLinker linker(*repository_, head_.id, now_us_, InstanceLinker::Depth::kContext);
   VXS_TRY(find_instances(
-      *repository_, head_, {.domids = {found.domid}},
+      *repository_, head_, {.domids = {domid}},
       [&](const InstanceLocation& location) -> Result<bool> {
         const auto& snapshots = location.shared->snapshots;
         const bool starts_in_snapshot =
             !snapshots.empty() && snapshots.back().age == location.first_commit.age;
         const bool is_later =
-            location.first_seq > seq && !(starts_in_snapshot && location.first_seq <= found.to_seq);
+            location.first_seq > seq && !(starts_in_snapshot && location.first_seq <= snapshot_seq);
         if (is_later) return true;
         result = VXS_TRY(linker.diagnose(location));
         if (result) add_context(*common_, live_, *result);
         return !result;
       }));
   if (result) return *std::move(result);
-  return not_found(fmt::format("cannot find dom{} in the history", found.domid),
-                   fmt::format("for a VM named {0}, write {0}/DOMID", found.domid));
+  return not_found(fmt::format("cannot find dom{} in the history", domid),
+                   fmt::format("for a VM named {0}, write {0}/DOMID", domid));
 }
 
 Result<void> Investigator::for_each(const InstanceQuery& query,

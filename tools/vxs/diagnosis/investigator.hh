@@ -69,6 +69,8 @@ class Investigator {
 
   /// Diagnoses the instance that a VM argument names. Also returns the errors of find_vm().
   [[nodiscard]] Result<Instance> find(const std::string& vm) const;
+  /// Diagnoses the last instance of the domid that started at or before `seq`. Also kNotFound.
+  [[nodiscard]] Result<Instance> find(DomId domid, Seq seq) const { return find(domid, seq, seq); }
   /// Calls `visit` for each VM, most recently created first, until it returns false or an error.
   /// The verdicts are those of find(), unless `depth` is lower than the default.
   [[nodiscard]] Result<void> for_each(
@@ -90,6 +92,9 @@ class Investigator {
         head_(head),
         now_us_(now_us),
         live_(std::move(live)) {}
+
+  /// An instance that starts in a snapshot may start as late as `snapshot_seq`.
+  [[nodiscard]] Result<Instance> find(DomId domid, Seq seq, Seq snapshot_seq) const;
 
   const CommonOptions* common_;
   const store::reader::Repository* repository_;

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <map>
+#include <ranges>
 
 #include "store/base/checksum_line.hh"
 #include "store/base/read_text.hh"
@@ -56,9 +57,10 @@ class HistoryFilter {
       auto failed = VXS_TRY(reader::read_commit(repository_, scope_.failed.commits.front()));
       if (failed.message.newest_seq() > first.message.newest_seq()) first = std::move(failed);
     }
-    std::string text = scope_.domains.empty()
-                           ? "all nodes"
-                           : fmt::format("only dom{}", fmt::join(scope_.domains, ", dom"));
+    std::string text =
+        scope_.domains.empty()
+            ? "all nodes"
+            : fmt::format("only dom{}", fmt::join(std::views::keys(scope_.domains), ", dom"));
     if (scope_.domains.empty() && store::is_vm_report(first.message.boot_id))
       text = "only some VMs";
     if (!first.source().has_times()) return text;
@@ -89,14 +91,14 @@ class HistoryFilter {
     const auto refusals = VXS_TRY(reader::find_omitted_refusals(
         repository_, {.after_seq = start, .up_to_seq = start}, "",
         [this](const reader::HistoryCommit& commit) {
-          return scope_.has_domain(commit.message.domid().value_or(0));
+          return scope_.has_domain(commit.message.domid().value_or(0), commit.message.newest_seq());
         }));
     reader::LogFilter filter;
     filter.after_seq = start;
     const auto attempts = VXS_TRY(reader::find_omitted_attempts(repository_, filter));
     return refusals.has_value() ||
            std::ranges::any_of(attempts, [&](const reader::OmittedAttempts& omitted) {
-             return omitted.domid && scope_.has_domain(*omitted.domid) &&
+             return omitted.domid && scope_.has_domain(*omitted.domid, omitted.first_seq) &&
                     omitted.first_seq <= start;
            });
   }
@@ -155,7 +157,7 @@ class HistoryFilter {
                                      const std::vector<store::ObjectId>& parents,
                                      const store::ObjectId& base_tree) {
     const auto parent = VXS_TRY(parent_of(commit));
-    const store::ObjectId tree = VXS_TRY(trees_.filter(commit.tree));
+    const store::ObjectId tree = VXS_TRY(trees_.filter(commit.tree, commit.message.newest_seq()));
     const MessageTrees trees{{repository_, base_tree.is_null() ? parent.tree : base_tree},
                              {repository_, parent.tree},
                              {repository_, commit.tree}};
@@ -168,7 +170,8 @@ class HistoryFilter {
   Result<store::ObjectId> add_end(const store::ObjectId& head, const std::string& coverage) {
     auto last = VXS_TRY(reader::read_commit(repository_, scope_.main.commits.back()));
     const std::string watches = VXS_TRY(read_later_watches(last));
-    const store::ObjectId tree = VXS_TRY(trees_.filter(last.tree, watches));
+    const store::ObjectId tree =
+        VXS_TRY(trees_.filter(last.tree, last.message.newest_seq(), watches));
     last.time_us = scope_.end_us;
     last.committer_time = std::max(last.committer_time, scope_.end_us / kMicroseconds);
     const std::string marker = store::make_marker_message(

@@ -100,6 +100,7 @@ class MessageFilter {
                 const ReportScope& scope, Anonymiser& anonymiser)
       : commit_(commit),
         old_(commit.message),
+        seq_(old_.newest_seq()),
         trees_(trees),
         scope_(scope),
         anonymiser_(anonymiser) {}
@@ -134,7 +135,7 @@ class MessageFilter {
     for (std::size_t i = 0; i < old_.records.size(); ++i)
       add_record(old_.records[i], old_.requests_of(i));
     for (const std::string_view directory : old_.became_directories) {
-      if (directory.starts_with('/') && scope_.has_node(directory))
+      if (directory.starts_with('/') && scope_.has_node(directory, seq_))
         new_.became_directories.push_back(path(directory));
     }
     return finish();
@@ -258,7 +259,8 @@ class MessageFilter {
     std::uint64_t unlisted = 0;
     for (const store::RequestTrailer& request : requests) {
       const store::Op op = request.op();
-      if (!request.is_listed() || op == store::Op::kUnknown || !scope_.has_node(request.path)) {
+      if (!request.is_listed() || op == store::Op::kUnknown ||
+          !scope_.has_node(request.path, seq_)) {
         unlisted += std::max<std::uint64_t>(request.unlisted_count(), 1);
         continue;
       }
@@ -282,17 +284,17 @@ class MessageFilter {
                                .retry = old.retry,
                                .overwrites_incomplete = old.overwrites_incomplete};
     for (const store::OverwriteTrailer& overwrite : old.overwrites) {
-      if (scope_.has_node(overwrite.path))
+      if (scope_.has_node(overwrite.path, seq_))
         kept.overwrites.push_back({overwrite.seq, overwrite.domid, path(overwrite.path)});
     }
     const store::CommitMessage record{.details = old,
                                       .requests = {requests.begin(), requests.end()}};
-    const bool has_author = !author || scope_.has_domain(author->domid);
+    const bool has_author = !author || scope_.has_domain(author->domid, seq_);
     store::StepList steps = store::expand_steps(record);
     for (const store::StepTrailer& step : steps.steps) {
       if (step.op() == store::Op::kUnknown) continue;
       // Any guest can put a path of its choice into a step that fails.
-      if (!scope_.has_node(step.path) || (!has_author && !step.error.empty())) {
+      if (!scope_.has_node(step.path, seq_) || (!has_author && !step.error.empty())) {
         ++steps.unlisted_count;
         continue;
       }
@@ -327,7 +329,7 @@ class MessageFilter {
   // The subject and the author.
 
   std::string vm_name(DomId domid) {
-    if (!scope_.has_domain(domid)) return {};
+    if (!scope_.has_domain(domid, seq_)) return {};
     for (const reader::TreeView& tree : {trees_.after, trees_.before}) {
       const std::string name = reader::vm_name_in(tree, domid);
       if (!name.empty())
@@ -398,6 +400,7 @@ class MessageFilter {
 
   const reader::HistoryCommit& commit_;
   const store::CommitMessage& old_;
+  const Seq seq_;
   const MessageTrees& trees_;
   const ReportScope& scope_;
   Anonymiser& anonymiser_;

@@ -1,7 +1,5 @@
 #include "tools/vxs/report/scope.hh"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 
 #include "store/base/numbers.hh"
@@ -99,19 +97,16 @@ class ScopeSelector {
 
   Result<void> select_nodes(const Instance& instance) {
     const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
-    Seq first = instance.first_seq;
-    const auto creation = VXS_TRY(reader::read_commit(repository_, instance.commits.front().id));
-    if (const auto& retry = creation.message.details.retry) first = std::min(first, retry->first);
-    add_instance(instance);
+    Seq first = VXS_TRY(add_instance(instance));
     std::vector<diagnosis::EarlierRun> runs = vm.short_runs;
     if (vm.previous_run) runs.push_back(*vm.previous_run);
     for (const diagnosis::EarlierRun& run : runs)
-      first = std::min(first, add_domain(run.domid, run.stopped_at.seq));
+      first = std::min(first, VXS_TRY(add_domain(run.domid, run.stopped_at.seq)));
     for (const diagnosis::SharedDisk& disk : vm.shared_disks)
-      add_domain(disk.other_domid, investigator_.head().seq);
+      VXS_TRY(add_domain(disk.other_domid, investigator_.head().seq));
     const auto dependents = VXS_TRY(investigator_.dependents(instance));
     for (const Dependent& dependent : dependents)
-      add_domain(dependent.domid, investigator_.head().seq);
+      VXS_TRY(add_domain(dependent.domid, dependent.seq));
     if (!has_start_ && first != 0) range_.after_seq = first - 1;
 
     reader::LogFilter filter = range_;
@@ -124,36 +119,41 @@ class ScopeSelector {
       const store::CommitMessage& message = record.message;
       if (message.domid() == 0) add_toolstack_nodes(vm, message);
       // A guest can attempt to access any node, so only its permitted changes count.
-      if (message.domid() == vm.domid) add_shared_nodes(changed_paths(message));
+      if (message.domid() == vm.domid && scope_.has_instance(vm.domid, message.newest_seq()))
+        add_shared_nodes(changed_paths(message));
       return true;
     });
   }
 
-  /// Adds a VM and the domains that its diagnosis depends on.
-  void add_instance(const Instance& instance) {
+  /// Adds a VM and the domains that its diagnosis depends on. Returns the VM's first record, which
+  /// may be a failed attempt to create it.
+  Result<Seq> add_instance(const Instance& instance) {
     const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
-    scope_.domains.insert(vm.domid);
+    Seq first = instance.first_seq;
+    const auto creation = VXS_TRY(reader::read_commit(repository_, instance.commits.front().id));
+    if (const auto& retry = creation.message.details.retry) first = std::min(first, retry->first);
+    if (!scope_.domains[vm.domid].emplace(first, instance.end_seq).second) return first;
     scope_.uuids.insert(vm.uuid);
     for (const auto& label : vm.domain_labels) {
       const DomId other = label.first;
-      if (scope_.has_domain(other)) continue;
+      const auto anchor = vm.anchors.find(other);
+      const Seq seq = anchor == vm.anchors.end() ? instance.commits.back().seq : anchor->second.seq;
+      if (scope_.has_domain(other, seq)) continue;
       const auto has_link = [&](const InstanceCommit& commit) {
         return confirms_link({repository_, commit.tree}, other, vm.domid);
       };
       if (other == vm.device_model.domid || std::ranges::any_of(instance.commits, has_link))
-        add_domain(other, instance.commits.back().seq);
+        VXS_TRY(add_domain(other, seq));
     }
+    return first;
   }
 
   /// Returns the first record of the instance at `seq`, or `seq` if there is no such instance.
-  Seq add_domain(DomId domid, Seq seq) {
+  Result<Seq> add_domain(DomId domid, Seq seq) {
     if (domid == 0) return seq;
-    scope_.domains.insert(domid);
-    auto instance = investigator_.find(fmt::format("dom{}@{}", domid, seq));
-    if (!instance) instance = investigator_.find(fmt::format("dom{}", domid));
-    if (!instance) return seq;
-    add_instance(*instance);
-    return instance->first_seq;
+    if (const auto instance = investigator_.find(domid, seq)) return add_instance(*instance);
+    scope_.domains[domid].emplace(0, ~Seq{0});  // An excerpt may have only some of its nodes.
+    return seq;
   }
 
   /// Adds the UUIDs that dom0 gives the selected domains, and the shared nodes that it uses for
@@ -162,8 +162,9 @@ class ScopeSelector {
     bool changes_vm = false;
     for (const store::RequestTrailer& request : message.requests) {
       const xen::Place place = xen::parse(request.path);
+      if (place.domid && !scope_.has_domain(*place.domid, message.newest_seq())) continue;
       changes_vm |= is_place_of(vm, place);
-      if (!place.domid || !scope_.has_domain(*place.domid)) continue;
+      if (!place.domid) continue;
       if (place.area == xen::Area::kDomain && place.subpath == "/vm")
         scope_.uuids.emplace(xen::linked_uuid(request.new_value()));
       if (place.domid == vm.domid && !place.uuid.empty()) scope_.uuids.emplace(place.uuid);
@@ -174,7 +175,7 @@ class ScopeSelector {
   /// Has no effect on the nodes of other VMs.
   void add_shared_nodes(const std::vector<std::string>& paths) {
     for (std::string_view path : paths) {
-      for (; !scope_.has_node(path); path = path.substr(0, path.rfind('/')))
+      for (; !scope_.has_node(path, std::nullopt); path = path.substr(0, path.rfind('/')))
         scope_.shared_nodes.emplace(path);
     }
   }
@@ -257,9 +258,10 @@ class ScopeSelector {
     const auto authored = reader::find_keys(part, KeyKind::kDomain);
     for (const auto& match : authored.matches) is_unrelated[match.commit] = true;
     const auto candidates = part.find([this](const store::CommitKey& key) {
-      if (key.is_node()) return scope_.has_node(key.text);
+      if (key.is_node()) return scope_.has_node(key.text, std::nullopt);
       if (key.kind == KeyKind::kDomain) return scope_.domains.contains(domid_of_key(key));
-      if (key.kind == KeyKind::kDomainEvent) return scope_.has_domain(domid_of_key(key));
+      if (key.kind == KeyKind::kDomainEvent)
+        return scope_.has_domain(domid_of_key(key), std::nullopt);
       return key.kind == KeyKind::kAggregate || key.kind == KeyKind::kRetry ||
              key.kind == KeyKind::kOverwrite;
     });
@@ -286,7 +288,8 @@ class ScopeSelector {
         (collision != collisions_.end() && *collision <= commit.seq()))
       return true;
     // The path of another guest's refused request is text that this guest chose.
-    if (!message.domain_event.empty() && !scope_.has_domain(message.domid().value_or(0)))
+    if (!message.domain_event.empty() &&
+        !scope_.has_domain(message.domid().value_or(0), message.newest_seq()))
       return false;
     if (!VXS_TRY(involves(commit, Nodes::kAll))) return false;
     // Other VMs' transactions also collide with each other in the directories that all VMs share.
@@ -301,11 +304,12 @@ class ScopeSelector {
   /// Returns true if a selected domain made the commit, or it concerns selected `nodes`.
   Result<bool> involves(const reader::HistoryCommit& commit, Nodes nodes) const {
     const store::CommitMessage& message = commit.message;
-    const auto has_node = [this](std::string_view path) { return scope_.has_node(path); };
+    const Seq seq = message.newest_seq();
+    const auto has_node = [&](std::string_view path) { return scope_.has_node(path, seq); };
     const auto matches = [&](std::string_view path) {
       return has_node(path) && (nodes == Nodes::kAll || !is_above_vms(xen::parse(path)));
     };
-    if (commit.parents.empty() || scope_.domains.contains(message.domid().value_or(0)) ||
+    if (commit.parents.empty() || scope_.has_instance(message.domid().value_or(0), seq) ||
         std::ranges::any_of(contested_paths(message), matches))
       return true;
     if (std::ranges::all_of(message.requests, &store::RequestTrailer::is_listed)) return false;
@@ -333,13 +337,20 @@ class ScopeSelector {
 
 }  // namespace
 
-bool ReportScope::has_node(std::string_view path) const {
+bool ReportScope::has_instance(DomId domid, std::optional<Seq> seq) const {
+  const auto found = domains.find(domid);
+  return found != domains.end() && std::ranges::any_of(found->second, [&](const auto& period) {
+           return !seq || (period.first <= *seq && *seq < period.second);
+         });
+}
+
+bool ReportScope::has_node(std::string_view path, std::optional<Seq> seq) const {
   if (domains.empty() || !path.starts_with('/') || path == "/") return true;
   const xen::Place place = xen::parse(path);
   if (!place.uuid.empty()) return uuids.contains(place.uuid);
-  if (place.area == xen::Area::kVchan && domains.contains(place.host_domid)) return true;
+  if (place.area == xen::Area::kVchan && has_instance(place.host_domid, seq)) return true;
   if (place.domid.value_or(0) != 0 || place.host_domid != 0)
-    return has_domain(place.domid.value_or(0)) && has_domain(place.host_domid);
+    return has_domain(place.domid.value_or(0), seq) && has_domain(place.host_domid, seq);
   return shared_nodes.contains(path) || is_above_vms(place);
 }
 

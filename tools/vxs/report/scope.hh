@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -27,8 +28,9 @@ struct ReportChain {
 };
 
 struct ReportScope {
-  /// The VM and the domains that are related to it, without dom0. Empty selects all nodes.
-  std::set<DomId> domains{};
+  /// The VM and the domains that are related to it, without dom0. Empty selects all nodes. Domids
+  /// are reused, so each has the `first_seq` and `end_seq` of its selected instances.
+  std::map<DomId, std::map<Seq, Seq>> domains{};
   std::set<std::string, std::less<>> uuids{};
   std::set<std::string, std::less<>> shared_nodes{};  ///< Belong to no VM. Includes ancestors.
   ReportChain main{}, failed{};
@@ -37,10 +39,14 @@ struct ReportScope {
   std::optional<std::int64_t> source_end_us{};  ///< Set if the history ends before `end_us`.
   store::ObjectId next{};                       ///< The commit that follows the period, if any.
 
-  [[nodiscard]] bool has_domain(DomId domid) const {
-    return domains.empty() || domid == 0 || domains.contains(domid);
+  // These test the record `seq`, or any time if it is nullopt.
+
+  /// Returns true if the domid belongs to one of `domains`.
+  [[nodiscard]] bool has_instance(DomId domid, std::optional<Seq> seq) const;
+  [[nodiscard]] bool has_domain(DomId domid, std::optional<Seq> seq) const {
+    return domains.empty() || domid == 0 || has_instance(domid, seq);
   }
-  [[nodiscard]] bool has_node(std::string_view path) const;
+  [[nodiscard]] bool has_node(std::string_view path, std::optional<Seq> seq) const;
 };
 
 /// Selects the period of `range` up to the revision of `investigator`, and the bases of its

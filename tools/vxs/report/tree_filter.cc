@@ -40,10 +40,11 @@ std::string_view public_shutdown_reason(std::string_view word) noexcept {
   return known.empty() ? "reason-withheld" : known;
 }
 
-Result<store::ObjectId> TreeFilter::filter(const store::ObjectId& root,
+Result<store::ObjectId> TreeFilter::filter(const store::ObjectId& root, Seq seq,
                                            std::string_view later_watches) {
   if (root == hasher_.hash(store::ObjectType::kTree, "")) return write_tree("empty", {});
   view_ = reader::TreeView(view_.repository(), root);
+  seq_ = seq;
   const Entry special = VXS_TRY(filter_special(later_watches));
   reader::HistoryNode node;
   node.kind = reader::HistoryNode::Kind::kDirectory;
@@ -102,7 +103,7 @@ Result<TreeFilter::Entries> TreeFilter::filter_children(const std::string& path,
   const auto children = VXS_TRY(view_.children(node));
   for (const reader::HistoryChild& child : children) {
     const std::string child_path = (path == "/" ? path : path + '/') + child.name;
-    if (child.name.empty() || !scope_.has_node(child_path)) continue;
+    if (child.name.empty() || !scope_.has_node(child_path, seq_)) continue;
     if (const Version& known = versions_[child_path];
         known.original == node_fingerprint(child.node)) {
       entries.push_back(known.entry);
@@ -130,7 +131,7 @@ Result<TreeFilter::Entry> TreeFilter::filter_special(std::string_view later_watc
   const std::string tree = VXS_TRY(repository.tree(special->id));
   Entries entries;
   const FileFilter domain_file = [this](std::uint32_t domid, std::string_view text) {
-    return scope_.has_domain(static_cast<DomId>(domid)) ? filter_domain_file(text) : "";
+    return scope_.has_domain(static_cast<DomId>(domid), seq_) ? filter_domain_file(text) : "";
   };
   const FileFilter watch_part = [this](std::uint32_t, std::string_view text) {
     return filter_watch_log(text);
@@ -213,10 +214,10 @@ std::string TreeFilter::filter_watch_log(std::string_view text) {
   store::for_each_watch_line(text, [&](std::string_view line) {
     const auto event = store::WatchEvent::parse(line);
     const std::string path = unescaped_field(event.path);
-    if (!scope_.has_node(path)) return;
+    if (!scope_.has_node(path, event.seq)) return;
     const store::WatchClient& client = event.client;
     // A watch needs no permission, so any guest can put text of its choice into such a path.
-    if (event.is_watch() && !scope_.has_domain(client.domid)) return;
+    if (event.is_watch() && !scope_.has_domain(client.domid, event.seq)) return;
     store::WatchEvent kept{
         .seq = event.seq,
         .time_us = event.time_us,
@@ -242,7 +243,7 @@ std::string TreeFilter::filter_watch_log(std::string_view text) {
 std::string TreeFilter::filter_stale_paths(std::string_view text) {
   std::string file;
   store::StalePaths::parse(text).erase_if([&](const store::StalePaths::Entry& entry) {
-    if (scope_.has_node(entry.path))
+    if (scope_.has_node(entry.path, seq_))
       file += fmt::format("{} {}\n", entry.guest, anonymiser_.path(entry.path));
     return false;
   });

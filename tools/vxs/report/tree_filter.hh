@@ -26,9 +26,9 @@ class TreeFilter {
              Anonymiser& anonymiser, store::PackBuilder& pack)
       : view_(repository, {}), scope_(scope), anonymiser_(anonymiser), pack_(pack) {}
 
-  /// Adds the filtered form of a commit's tree to the pack. `later_watches` are original lines to
-  /// append to its watch log. Errors: kIo, kDamaged.
-  [[nodiscard]] Result<store::ObjectId> filter(const store::ObjectId& root,
+  /// Adds the filtered form of the tree of the record `seq` to the pack. `later_watches` are
+  /// original lines to append to its watch log. Errors: kIo, kDamaged.
+  [[nodiscard]] Result<store::ObjectId> filter(const store::ObjectId& root, Seq seq,
                                                std::string_view later_watches = {});
 
  private:
@@ -63,6 +63,7 @@ class TreeFilter {
   store::ObjectId write(const std::string& key, store::ObjectType type, std::string_view bytes);
 
   store::reader::TreeView view_;
+  Seq seq_ = 0;  ///< Of `view_`.
   const ReportScope& scope_;
   Anonymiser& anonymiser_;
   store::PackBuilder& pack_;

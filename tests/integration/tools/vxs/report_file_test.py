@@ -297,6 +297,27 @@ PLANTED: PLANTED
         self.assertNotIn("no such node", self.vxs("show", str(denial["seq"])))
         self.assertIn('"conflict"', self.vxs("--json", "log", "--failed"))
 
+    def test_other_vms_with_the_same_domid_are_absent(self):
+        host = self.host
+        for names in ("OLD-A", "MOVED", "OLD-C"), ("MOVED", "NEW-B", "NEW-C"):
+            host.last_domid = 0
+            host.boot()
+            for name in names:
+                vm_uuid = uuid.uuid5(uuid.NAMESPACE_DNS, name)
+                guest = host.start_vm(name, vm_uuid=vm_uuid)
+                host.write(f"/vm/{vm_uuid}/name", name)
+                guest.call(Type.WRITE, f"data/{name}", name)
+                guest.call(Type.WATCH, f"data/{name}", "token")
+                guest.call(Type.READ, f"/tool/{name}", check=False)
+            host.sync()
+            host.shut_down()
+        for vm in "OLD-A", "MOVED", "OLD-C", "NEW-C":
+            for period in [], ["--since", "1"]:
+                with self.subTest(vm=vm, period=period):
+                    self.report(vm, "--keep", "/,vm-names", *period)
+                    self.assertEqual(set(re.findall(rb"OLD-[ABC]|NEW-[ABC]|MOVED", self.contents())), {vm.encode()})
+                    self.assertEqual(self.vxs("--json", "vms").count('"vm/v'), 2 if vm == "MOVED" else 1)
+
     def test_standard_names_and_parameters_are_kept_but_no_addresses(self):
         self.host.boot()
         home = self.host.start_vm("web").home
