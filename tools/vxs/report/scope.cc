@@ -7,6 +7,7 @@
 #include "store/history/format/watch_log.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_diff.hh"
+#include "store/history/reader/vm.hh"
 #include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 #include "tools/vxs/context/context.hh"
@@ -60,6 +61,12 @@ bool is_place_of(const diagnosis::Lifecycle& vm, const xen::Place& place) {
   return place.domid == vm.domid || (!place.uuid.empty() && place.uuid == vm.uuid);
 }
 
+/// Returns the record at which the transaction of the record `seq` was first attempted.
+Seq first_attempt(const reader::HistoryCommit& commit, Seq seq) {
+  const auto& retry = commit.message.details.retry;
+  return retry ? std::min(seq, retry->first) : seq;
+}
+
 DomId domid_of_key(store::CommitKey key) { return consume_integer<DomId>(key.text).value_or(0); }
 
 class ScopeSelector {
@@ -101,7 +108,7 @@ class ScopeSelector {
     std::vector<diagnosis::EarlierRun> runs = vm.short_runs;
     if (vm.previous_run) runs.push_back(*vm.previous_run);
     for (const diagnosis::EarlierRun& run : runs)
-      first = std::min(first, VXS_TRY(add_domain(run.domid, run.stopped_at.seq)));
+      first = std::min(first, VXS_TRY(add_domain(run.domid, run.start_seq)));
     for (const diagnosis::SharedDisk& disk : vm.shared_disks)
       VXS_TRY(add_domain(disk.other_domid, investigator_.head().seq));
     const auto dependents = VXS_TRY(investigator_.dependents(instance));
@@ -125,25 +132,31 @@ class ScopeSelector {
     });
   }
 
-  /// Adds a VM and the domains that its diagnosis depends on. Returns the VM's first record, which
-  /// may be a failed attempt to create it.
+  /// Adds a VM and the domains that its diagnosis depends on. Returns the VM's first record.
   Result<Seq> add_instance(const Instance& instance) {
     const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
-    Seq first = instance.first_seq;
     const auto creation = VXS_TRY(reader::read_commit(repository_, instance.commits.front().id));
-    if (const auto& retry = creation.message.details.retry) first = std::min(first, retry->first);
-    if (!scope_.domains[vm.domid].emplace(first, instance.end_seq).second) return first;
+    const Seq first = first_attempt(creation, instance.first_seq);
+    Seq start = first, end = instance.end_seq;
+    if (creation.is_boundary()) {  // The VM's watches are older than this commit.
+      const Seq created = VXS_TRY(reader::creation_seq({repository_, creation.tree}, vm.domid));
+      if (created != 0) start = std::min(start, created);
+    }
+    if (end != ~Seq{0}) {
+      if (const auto next = reader::read_record(repository_, end)) end = first_attempt(*next, end);
+    }
+    if (!scope_.domains[vm.domid].emplace(start, end).second) return first;
     scope_.uuids.insert(vm.uuid);
-    for (const auto& label : vm.domain_labels) {
-      const DomId other = label.first;
-      const auto anchor = vm.anchors.find(other);
-      const Seq seq = anchor == vm.anchors.end() ? instance.commits.back().seq : anchor->second.seq;
-      if (scope_.has_domain(other, seq)) continue;
-      const auto has_link = [&](const InstanceCommit& commit) {
-        return confirms_link({repository_, commit.tree}, other, vm.domid);
-      };
-      if (other == vm.device_model.domid || std::ranges::any_of(instance.commits, has_link))
-        VXS_TRY(add_domain(other, seq));
+    const auto stub = vm.anchors.find(vm.device_model.domid);
+    VXS_TRY(add_domain(vm.device_model.domid, stub == vm.anchors.end()
+                                                  ? std::min(instance.commits.back().seq, end - 1)
+                                                  : stub->second.seq));
+    for (const auto& [other, label] : vm.domain_labels) {
+      for (const InstanceCommit& commit : instance.commits) {
+        if (commit.seq < end && !scope_.has_domain(other, commit.seq) &&
+            confirms_link({repository_, commit.tree}, other, vm.domid))
+          VXS_TRY(add_domain(other, commit.seq));
+      }
     }
     return first;
   }

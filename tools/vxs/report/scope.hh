@@ -29,7 +29,7 @@ struct ReportChain {
 
 struct ReportScope {
   /// The VM and the domains that are related to it, without dom0. Empty selects all nodes. Domids
-  /// are reused, so each has the `first_seq` and `end_seq` of its selected instances.
+  /// are reused, so each has the half-open ranges of records of its selected instances.
   std::map<DomId, std::map<Seq, Seq>> domains{};
   std::set<std::string, std::less<>> uuids{};
   std::set<std::string, std::less<>> shared_nodes{};  ///< Belong to no VM. Includes ancestors.

@@ -318,6 +318,64 @@ PLANTED: PLANTED
                     self.assertEqual(set(re.findall(rb"OLD-[ABC]|NEW-[ABC]|MOVED", self.contents())), {vm.encode()})
                     self.assertEqual(self.vxs("--json", "vms").count('"vm/v'), 2 if vm == "MOVED" else 1)
 
+    def reported_names(self, vm):
+        self.host.sync()
+        self.report(vm, "--keep", "/,vm-names")
+        return set(re.findall(r"VM-[A-Z]+", self.contents().decode(errors="replace")))
+
+    def test_successor_is_absent_if_it_started_in_a_gap_or_on_a_second_attempt(self):
+        host = self.host
+        host.boot()
+        first, second = map(host.start_vm, ("VM-A", "VM-B"))
+        host.write(f"{first.home}/data/x", "VM-EARLIER")
+        host.sync()
+        host.configure(enabled=False)
+        host.destroy_vm(first)
+        host.last_domid = 0
+        host.start_vm("VM-C")
+        host.discard_journal()
+        host.configure(enabled=True)
+        host.sync()
+        host.destroy_vm(second)
+        for conflicts in True, False:
+            options = {"transaction": int(host.client.call(Type.TRANSACTION_START)), "check": False}
+            host.client.call(Type.READ, "/filler", **options)
+            host.client.call(Type.WRITE, f"{second.home}/name", "VM-D", **options)
+            if conflicts:
+                host.write("/filler", "")
+            host.client.call(Type.TRANSACTION_END, "T", **options)
+        host.last_domid = 2
+        host.start_vm("VM-A")
+        self.assertEqual(self.reported_names("VM-A"), {"VM-A", "VM-EARLIER"})
+        self.assertEqual(self.reported_names("VM-B"), {"VM-B"})
+
+    def test_each_driver_domain_is_kept_if_they_share_a_domid(self):
+        host = self.host
+        host.boot()
+        guest = host.start_vm("VM-GUEST")
+        for name in "VM-FIRST", "VM-UNRELATED", "VM-SECOND":
+            host.last_domid = 1
+            driver = host.start_vm(name)
+            front, back = f"{guest.home}/device/vif/1", f"{driver.home}/backend/vif/{guest.domid}/1"
+            if name != "VM-UNRELATED":
+                host.create((front, guest.domid, driver.domid, {"backend": back, "state": 1}),
+                            (back, driver.domid, guest.domid, {"frontend": front, "state": 1}))
+                host.client.call(Type.RM, front)
+            host.destroy_vm(driver)
+        self.assertEqual(self.reported_names("VM-GUEST"), {"VM-GUEST", "VM-FIRST", "VM-SECOND"})
+
+    def test_watch_that_is_older_than_the_history_is_kept(self):
+        self.host.boot()
+        guest = self.host.start_vm("VM-A")
+        guest.call(Type.WATCH, "data/watched", "token")
+        for value in range(3):
+            self.host.write(f"{guest.home}/data/x", value)
+        self.host.sync()
+        excerpt = self.dir / "excerpt.tar.gz"
+        self.host.vxs("report", "--since", "HEAD~1", "--keep", "/,vm-names", "-o", excerpt)
+        self.vxs("report", "VM-A", "--keep", "/", "-o", self.file, source=excerpt)
+        self.assertIn("data/watched", self.vxs("watches"))
+
     def test_standard_names_and_parameters_are_kept_but_no_addresses(self):
         self.host.boot()
         home = self.host.start_vm("web").home

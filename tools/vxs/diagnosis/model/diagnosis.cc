@@ -538,6 +538,7 @@ EarlierRun Diagnosis::as_earlier_run() const {
       (!vm.has_shutdown_events && !vm.requests.empty() && vm.requests.back().command == "suspend" &&
        vm.requests.back().acknowledged_at);
   EarlierRun run{.domid = vm.domid,
+                 .start_seq = vm.created_at.seq,
                  .start_us = vm.created_at.time_us,
                  .stopped_at = vm.cutoff.at,
                  .shutdown_reason = vm.has_crashed() ? ShutdownReason::kCrash : vm.shutdown_reason,

@@ -73,6 +73,7 @@ struct Record {
 /// A previous instance of the same VM.
 struct EarlierRun {
   DomId domid = 0;
+  Seq start_seq = 0;
   std::int64_t start_us = 0;
   Stamp stopped_at;
   /// kCrash for any crash. Not set if the guest did not stop.
