@@ -69,6 +69,15 @@ TEST(Bench, OnlyGatedTargetsCauseFailure) {
                                              "siblings-retries"));
 }
 
+TEST(Bench, OnlyTimesHaveAMargin) {
+  Row row = ratio_row({"c"}, 1);
+  row.gate = Gate::kFullRuns;
+  EXPECT_FALSE(evaluate(row, {{"ours", {14}}, {"c", {10}}}).is_failure());
+  EXPECT_TRUE(evaluate(row, {{"ours", {16}}, {"c", {10}}}).is_failure());
+  row.unit = "MiB";
+  EXPECT_TRUE(evaluate(row, {{"ours", {11}}, {"c", {10}}}).is_failure());
+}
+
 TEST(Bench, ComparesWithBaselineBelowSameSystemd) {
   const Samples samples{
       {"a/ours2/b", {4}}, {"a/baseline/b", {1}}, {"a/baseline2/b", {16}}, {"a/c/b", {2}}};

@@ -1,6 +1,5 @@
-// Measures the history writer's commits per CPU second. The threshold is 40,000 commits with 1,000
-// domains of 60 nodes each. To measure only CPU time, fsync is disabled and the repository is in
-// /dev/shm.
+// Measures the history writer's commits per CPU second, with up to 10,000 domains of 60 nodes each.
+// To measure only CPU time, fsync is disabled and the repository is in /dev/shm.
 #include <benchmark/benchmark.h>
 
 #include <array>

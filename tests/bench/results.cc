@@ -187,6 +187,11 @@ bool Outcome::is_regression() const {
          std::ranges::min(baseline_ratios) > 1.05;
 }
 
+bool Outcome::is_failure() const {
+  const double margin = row.unit == "ms" || row.unit == "µs" ? 1.5 : 1;
+  return row.gate != Gate::kNone && is_missed() && *value > *row.target * margin;
+}
+
 double median_of(std::vector<double> values) {
   std::ranges::sort(values);
   return (values[(values.size() - 1) / 2] + values[values.size() / 2]) / 2;

@@ -56,7 +56,8 @@ struct Outcome {
   // by over 5% in every run.
   [[nodiscard]] bool is_regression() const;
   [[nodiscard]] bool is_missed() const { return value && row.target && *value > *row.target; }
-  [[nodiscard]] bool is_failure() const { return is_missed() && row.gate != Gate::kNone; }
+  // Ratios of times differ between CPUs, so they fail only at 1.5 times their target.
+  [[nodiscard]] bool is_failure() const;
 };
 
 [[nodiscard]] Outcome evaluate(const Row& row, const Samples& samples);
