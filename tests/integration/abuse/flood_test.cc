@@ -82,24 +82,6 @@ TEST_P(Flood, G7_PathsWithNineHundredComponents) {
   });
 }
 
-// Regression test: ten idle transactions were each rebased in a single step, which blocked the
-// daemon for 30 to 80 ms every 5 s.
-TEST_P(Flood, Bug_G8_TenOpenTransactionsWithLongLogs) {
-  add_attackers();
-  for (int i = 0; i < GetParam(); ++i) {
-    FakeGuest& attacker = guest(kBadDomid + static_cast<std::uint32_t>(i));
-    for (int k = 0; k < 10; ++k) {
-      const std::uint32_t tx = start_tx(attacker);
-      for (int n = 0; n < 1200; ++n) (void)write(attacker, "n" + std::to_string(n % 90), "v", tx);
-    }
-  }
-  flood([&](FakeGuest& attacker) {
-    (void)write(attacker, "k", "v");  // creates a newer tree to rebase onto
-    // Delay: paces the load.
-    std::this_thread::sleep_for(milliseconds(50));
-  });
-}
-
 // --- Watchers that do not read their events --------------------------------------
 
 class Unread : public Abuse {

@@ -112,12 +112,14 @@ TEST(Rotation, DoesNotDelayRequests) {
   WireClient client(daemon.socket_path());
   milliseconds max_latency{0};
   long requests = 0;
-  const support::Stopwatch stopwatch({daemon.daemon_pid()});
+  const pid_t daemon_pid = daemon.daemon_pid();
+  const support::Stopwatch total({daemon_pid});
   const auto begin = steady_clock::now();
   ASSERT_TRUE(support::eventually([&] {
     const auto sent = steady_clock::now();
+    const support::Stopwatch stopwatch({daemon_pid});
     EXPECT_EQ(support::write(client, "/request", std::to_string(++requests)), "");
-    max_latency = std::max(max_latency, duration_cast<milliseconds>(steady_clock::now() - sent));
+    max_latency = std::max(max_latency, duration_cast<milliseconds>(stopwatch.elapsed()));
     if (sent - begin < milliseconds(2000)) return false;  // Cover at least one whole stall.
     // The list has a line for each epoch, and a checksum. Wait for the second epoch to end.
     return std::ranges::count(support::contents(epochs), '\n') > 3;
@@ -128,8 +130,9 @@ TEST(Rotation, DoesNotDelayRequests) {
   const std::string maps = "/proc/" + test::status_value(client, "history-pid") + "/maps";
   EXPECT_NE(support::contents(maps).find("libslow_disk"), std::string::npos)
       << "the disk was not slow";
-  // If requests waited for syncs, each would take most of a second.
-  EXPECT_GT(requests, 20 * stopwatch.elapsed() / milliseconds(1000));
+  // A request that waits for a sync takes most of a second.
+  EXPECT_GT(requests, 20 * total.elapsed() / milliseconds(1000));
+  EXPECT_LT(max_latency, milliseconds(600));
 }
 
 }  // namespace
