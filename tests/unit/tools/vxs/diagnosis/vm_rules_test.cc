@@ -183,8 +183,8 @@ TEST(Crash, ComesBeforeAnUnrelatedNetworkFailure) {
 
 TEST(Crash, LoopEndsOnceGuestOutlivesItsPredecessors) {
   Scenario vm;
-  vm.history.short_runs = {{4, 980'000'000, {995'000'000, 90, {}}, ShutdownReason::kCrash},
-                           {3, 960'000'000, {975'000'000, 80, {}}, ShutdownReason::kCrash}};
+  vm.history.short_runs = {{4, 81, 980'000'000, {995'000'000, 90, {}}, ShutdownReason::kCrash},
+                           {3, 71, 960'000'000, {975'000'000, 80, {}}, ShutdownReason::kCrash}};
   EXPECT_EQ(vm.create().add_vif().result(), "failed crash_loop");
   EXPECT_EQ(vm.connect_vif().result(), "unknown crash_loop");
   EXPECT_EQ(vm.after(60).result(), "healthy");
