@@ -375,7 +375,9 @@ class Failures(PoolTest):
         self.expect_copy(witness, b)
         for source, target, observer in itertools.permutations([a, b, witness]):
             self.expect_closed_link(source, target, observer)
-        self.assertNotIn("EOF", witness.check("grep 'rejected connection' /run/vxenstored-etcd.log || true"))
+        # Probes that reach etcd log about 20 of these lines. A client that gives up under load logs one.
+        rejected = witness.check("grep 'rejected connection' /run/vxenstored-etcd.log || true")
+        self.assertLess(rejected.count("EOF"), 5, rejected)
         # The first host must not create an empty cluster when it loses its data.
         a.check("systemctl stop vxenstored-etcd; rm -r /var/lib/vxenstored-etcd")
         a.check("systemctl start vxenstored-etcd")
