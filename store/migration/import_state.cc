@@ -21,8 +21,15 @@ std::string format_position(const stream::DumpReader& reader) {
   return "line " + std::to_string(reader.record());
 }
 
-/// Result of importing one record. The error explains why a well-formed record is inconsistent with
-/// the others.
+/// Formats a path that a guest may have chosen.
+std::string excerpt(std::string_view path) {
+  constexpr std::size_t kMaxBytes = 200;
+  return "'" + protocol::escaped(path.substr(0, kMaxBytes)) +
+         (path.size() > kMaxBytes ? "...'" : "'");
+}
+
+/// import_record() fails only for faults that a guest cannot cause. The stock daemons accept more
+/// from guests than vxenstored does, and an error here would let one guest prevent a hot swap.
 class Importer {
  public:
   Importer(const ImportOptions& options, PermTable& perms, const Tree& initial)
@@ -49,6 +56,7 @@ class Importer {
   struct Client {
     ConnectionId id = 0;
     DomId domid = 0;
+    bool is_ring = false;
   };
 
   /// First pass: collects the domains that have a ring, own a node or have a domain record. Other
@@ -106,6 +114,14 @@ class Importer {
   [[nodiscard]] bool is_permanent(DomId domid) const noexcept {
     return domid == 0 || domid == options_.store_domid || domid == options_.control_domid;
   }
+  /// The result is valid until the next call.
+  [[nodiscard]] tl::expected<std::string_view, protocol::ErrorCode> canonicalize(
+      std::string_view path, DomId base_domid) {
+    return protocol::canonicalize_path(
+        path,
+        {.base_domid = base_domid, .allow_special = true, .guest_limit = stream::kMaxStreamPath},
+        scratch_);
+  }
   SystemState::DomainState& domain(DomId domid) {
     const auto [found, is_new] = out_.system.domains.try_emplace(domid);
     if (is_new && !is_permanent(domid)) found->second.incarnation = options_.seq;
@@ -142,6 +158,7 @@ class Importer {
     if (const auto* ring = std::get_if<stream::RingSpec>(&connection.spec)) {
       VXS_TRY(introduce(*ring, connection.unique_id, live));
       client.domid = ring->domid;
+      client.is_ring = true;
     } else {
       live.fd = std::get<stream::SocketSpec>(connection.spec).fd;
     }
@@ -182,16 +199,19 @@ class Importer {
       return invalid("watch refers to unknown connection " + std::to_string(watch.connection));
     }
     if (out_.watches >= kMaxImportedWatches) return invalid("too many watches");
+    const std::string name = client->second.is_ring
+                                 ? "dom" + std::to_string(client->second.domid)
+                                 : "connection " + std::to_string(client->second.id);
+    const auto path = canonicalize(watch.path, client->second.domid);
+    if (!path || watch.token.find('\0') != std::string_view::npos) {
+      add_note(name + ": skipped a watch on " + excerpt(watch.path) + ": invalid " +
+               (path ? "token" : "path"));
+      return {};
+    }
     const bool relative = watch.path.front() != '/' && watch.path.front() != '@';
-    const auto path = protocol::canonicalize_path(watch.path,
-                                                  {.base_domid = client->second.domid,
-                                                   .allow_special = true,
-                                                   .guest_limit = stream::kMaxStreamPath},
-                                                  scratch_);
-    if (!path) return invalid("invalid watch path '" + protocol::escaped(watch.path) + "'");
     if (watch.layout == stream::WatchLayout::kWithoutDepth) {
-      add_note("connection " + std::to_string(client->second.id) + ": the depth of the watch on " +
-               protocol::escaped(*path) + " is missing from the stream; it fires at any depth");
+      add_note(name + ": the depth of the watch on " + protocol::escaped(*path) +
+               " is missing from the stream; it fires at any depth");
     }
     SystemState::ConnectionState& owner = out_.system.connections[client->second.id];
     const bool is_new = owner.watches.add({.connection = client->second.id,
@@ -204,8 +224,7 @@ class Importer {
       ++owner.next_watch;
       ++out_.watches;
     } else {
-      add_note("connection " + std::to_string(client->second.id) +
-               ": skipped a duplicate watch on " + protocol::escaped(*path));
+      add_note(name + ": skipped a duplicate watch on " + protocol::escaped(*path));
     }
     return {};
   }
@@ -216,6 +235,10 @@ class Importer {
         return invalid("node refers to unknown connection " + std::to_string(node.connection));
       }
       return {};  // The node belongs to a transaction, and transactions are not imported.
+    }
+    if (node.path.size() > stream::kMaxStreamPath || !canonicalize(node.path, 0)) {
+      add_note("skipped node " + excerpt(node.path) + ": invalid path");
+      return {};
     }
     entries_.clear();
     for (const stream::NodePerm& perm : node.perms) {
@@ -232,15 +255,26 @@ class Importer {
       return {};
     }
     if (out_.nodes >= kMaxImportedNodes) return invalid("too many nodes");
-    if (node.path.size() - node.path.rfind('/') - 1 > kMaxNameBytes) {
-      return invalid("the name of node " + protocol::escaped(node.path) + " is too long");
-    }
-    if (node.path == "/" && std::exchange(has_root_, true)) return invalid("duplicate node /");
-    if (!tree_.load(node.path, node.value, std::move(list), options_.seq)) {
-      return invalid("node " + protocol::escaped(node.path) +
-                     " is a duplicate or precedes its parent");
-    }
+    const bool is_second_root = node.path == "/" && std::exchange(has_root_, true);
+    if (is_second_root || !tree_.load(node.path, node.value, std::move(list), options_.seq))
+      return skip_node(node.path);
     ++out_.nodes;
+    return {};
+  }
+
+  /// Handles a node with a valid path that the tree has refused.
+  Result<void> skip_node(std::string_view path) {
+    const std::string_view parent = protocol::parent_path(path);
+    if (tree_.find(path) != nullptr) {
+      add_note("skipped a duplicate of node " + excerpt(path));
+      return {};
+    }
+    if (tree_.find(parent) != nullptr) {
+      add_note("skipped node " + excerpt(path) + " and its children: name or value too long");
+    } else if (!skipped_.contains(parent)) {
+      return invalid("node " + excerpt(path) + " precedes its parent");
+    }
+    skipped_.emplace(path);
     return {};
   }
 
@@ -320,6 +354,7 @@ class Importer {
   std::map<std::uint32_t, Client> clients_;  ///< Keyed by the connection ID in the stream.
   std::set<DomId> domains_with_record_;
   std::set<DomId> known_domains_;
+  std::set<std::string, std::less<>> skipped_;  ///< Nodes whose children are skipped too.
   std::vector<protocol::PermEntry> entries_;
   std::string scratch_;
 };

@@ -74,15 +74,16 @@ struct ImportError {
 /// because a guest can name a domid that never existed. Permissions for dom0, the store domain, the
 /// control domain and reserved domids have incarnation 0.
 ///
-/// The following are skipped with a note: unsupported quotas, unknown record types, transactions
-/// and their nodes, special nodes other than @introduceDomain and @releaseDomain, and duplicate
-/// watches. A watch whose depth was dropped by C xenstored 4.22 is imported with unlimited depth,
+/// Nothing that a guest chose causes an error. The following are skipped with a note: watches and
+/// nodes that are invalid, too long or duplicates, unsupported quotas, unknown record types,
+/// transactions and their nodes, and special nodes other than @introduceDomain and @releaseDomain.
+/// A watch whose depth was dropped by C xenstored 4.22 is imported with unlimited depth,
 /// also with a note.
 ///
 /// Errors:
 /// - any error from StreamReader or DumpReader
 /// - a watch or node of an unknown connection, or a node that precedes its parent
-/// - a duplicate connection ID, ring, node or domain record
+/// - a duplicate connection ID, ring or domain record
 /// - a ring with an invalid domid
 /// - input that exceeds the limits above
 [[nodiscard]] Result<ImportResult, ImportError> import_state(std::string_view stream,

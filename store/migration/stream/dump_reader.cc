@@ -2,12 +2,10 @@
 
 #include <algorithm>
 #include <cassert>
-#include <limits>
 #include <optional>
 #include <utility>
 
 #include "protocol/escape.hh"
-#include "protocol/path.hh"
 #include "store/base/numbers.hh"
 
 namespace vxs::store::migration::stream {
@@ -84,17 +82,9 @@ Result<Record, DumpError> DumpReader::next() {
     if (kind == "global") return parse_global();
     if (kind == "dom") return parse_domain();
     if (kind == "socket") return parse_socket();
-    Result<bool, DumpError> parsed = false;
-    Record record;
-    if (kind == "watch") {
-      parsed = parse_watch(record.emplace<Watch>());
-    } else if (kind == "store") {
-      parsed = parse_node(record.emplace<Node>());
-    } else {
-      warn("skipped line of unknown type");
-    }
-    if (!parsed) return tl::unexpected(parsed.error());
-    if (*parsed) return record;
+    if (kind == "watch") return parse_watch();
+    if (kind == "store") return parse_node();
+    warn("skipped line of unknown type");
   }
   return Record(End{});
 }
@@ -121,7 +111,6 @@ Result<Record, DumpError> DumpReader::parse_domain() {
   // Dumps from before Xen 4.17 have no local port.
   if (fields_.size() > 4 && !read_number(fields_, 4, ring.local_port)) return fail(kInvalidNumber);
   connection_ = fields_[1];
-  base_domid_ = ring.domid;
   return Record(Connection{.id = ++connections_, .spec = ring});
 }
 
@@ -129,11 +118,10 @@ Result<Record, DumpError> DumpReader::parse_socket() {
   SocketSpec socket;
   if (!read_number(fields_, 1, socket.fd) || socket.fd < 0) return fail(kInvalidNumber);
   connection_ = std::to_string(-socket.fd);
-  base_domid_ = 0;
   return Record(Connection{.id = ++connections_, .spec = socket});
 }
 
-Result<bool, DumpError> DumpReader::parse_watch(Watch& out) {
+Result<Record, DumpError> DumpReader::parse_watch() {
   if (connections_ == 0 || fields_.size() < 2 || fields_[1] != connection_) {
     return fail("watch does not belong to the preceding connection");
   }
@@ -144,43 +132,21 @@ Result<bool, DumpError> DumpReader::parse_watch(Watch& out) {
   // depth that does not fit in 16 bits exceeds the depth of every path, so it counts as unlimited.
   std::uint64_t depth = kUnlimitedDepth;
   if (!read_number(fields_, 4, depth)) depth = kUnlimitedDepth;
-  // oxenstored accepts any name that starts with "@", and paths of any length.
-  const bool can_fire =
-      protocol::canonicalize_path(
-          path_, {.base_domid = base_domid_, .allow_special = true, .guest_limit = kMaxStreamPath},
-          scratch_)
-          .has_value();
-  if (!can_fire || token_.find('\0') != std::string::npos) {
-    warn("skipped watch of connection " + connection_ + " on " +
-         protocol::escaped(path_).substr(0, 200) + ": invalid path or token");
-    return false;
-  }
-  out = {.connection = connections_, .path = path_, .token = token_};
-  if (depth < kUnlimitedDepth) out.depth = static_cast<std::uint16_t>(depth);
-  return true;
+  Watch watch{.connection = connections_, .path = path_, .token = token_};
+  if (depth < kUnlimitedDepth) watch.depth = static_cast<std::uint16_t>(depth);
+  return Record(watch);
 }
 
-Result<bool, DumpError> DumpReader::parse_node(Node& out) {
+Result<Record, DumpError> DumpReader::parse_node() {
   if (!read_bytes(fields_, 1, path_) || !read_bytes(fields_, 2, permissions_text_) ||
       !read_bytes(fields_, 3, value_)) {
     return fail(kInvalidHex);
   }
-  // oxenstored stores special nodes as children of "/".
-  const bool special = path_.starts_with("/@");
-  std::string_view path = path_;
-  if (special) path.remove_prefix(1);
-  const bool is_valid = path_.starts_with('/') &&
-                        protocol::canonicalize_path(
-                            path, {.allow_special = true, .guest_limit = kMaxStreamPath}, scratch_)
-                            .has_value();
-  if (!is_valid && !special) return fail("invalid node path");
-  if (!is_valid) {
-    warn("skipped special node " + protocol::escaped(path).substr(0, 200));
-    return false;
-  }
+  if (!path_.starts_with('/')) return fail("invalid node path");
   if (!parse_permissions(permissions_text_)) return fail("invalid node permissions");
-  out = {.perms = permissions_, .path = path, .value = value_};
-  return true;
+  // oxenstored stores special nodes as children of "/".
+  const std::string_view path = std::string_view(path_).substr(path_.starts_with("/@") ? 1 : 0);
+  return Record(Node{.perms = permissions_, .path = path, .value = value_});
 }
 
 /// oxenstored accepts any number as a domid. An entry with an out-of-range domid grants nothing and
@@ -192,13 +158,14 @@ bool DumpReader::parse_permissions(std::string_view text) {
     const std::string_view entry = text.substr(0, text.find('\0'));
     text.remove_prefix(std::min(entry.size() + 1, text.size()));
     const auto access = entry.empty() ? std::nullopt : protocol::access_from_letter(entry.front());
-    std::uint64_t domid = 0;
-    if (!access || !read_number({entry.substr(1)}, 0, domid)) return false;
-    if (domid <= std::numeric_limits<DomId>::max()) {
-      permissions_.push_back({.domid = static_cast<DomId>(domid), .access = *access});
+    if (!access) return false;
+    const std::string_view number = entry.substr(1);
+    if (!parse_integer<std::uint64_t>(number) && !parse_integer<std::int64_t>(number)) return false;
+    if (const auto domid = parse_integer<DomId>(number)) {
+      permissions_.push_back({.domid = *domid, .access = *access});
     } else if (is_owner) {
       warn("assigned node " + protocol::escaped(path_) + " to dom0: invalid owner domid " +
-           std::to_string(domid));
+           std::string(number));
       permissions_.push_back({});
     }
     is_owner = false;

@@ -2,9 +2,8 @@
 // (docs/internals/state-stream.md, "Live update from oxenstored").
 //
 // Like StreamReader, this parser is safe on untrusted input. The dump hex-encodes all
-// guest-controlled data, so a guest cannot inject a line. Settings that oxenstored accepts from
-// guests but vxenstored does not support are skipped with a warning, so a guest cannot cause the
-// dump to be rejected.
+// guest-controlled data, so a guest cannot inject a line. Guests choose the bytes of paths and
+// tokens, so import_state() judges those.
 #pragma once
 
 #include <cstddef>
@@ -41,7 +40,7 @@ class DumpReader {
   /// of the dump, every call returns End.
   ///
   /// Fails on a truncated line, a missing or malformed field, a watch that does not belong to the
-  /// preceding connection, an invalid permission or an invalid node path. After a failure, every
+  /// preceding connection, an invalid permission or a relative node path. After a failure, every
   /// call returns the same error.
   [[nodiscard]] Result<Record, DumpError> next();
 
@@ -62,9 +61,8 @@ class DumpReader {
   [[nodiscard]] Result<Record, DumpError> parse_global();
   [[nodiscard]] Result<Record, DumpError> parse_domain();
   [[nodiscard]] Result<Record, DumpError> parse_socket();
-  /// These two functions return false if the entry was skipped.
-  [[nodiscard]] Result<bool, DumpError> parse_watch(Watch& out);
-  [[nodiscard]] Result<bool, DumpError> parse_node(Node& out);
+  [[nodiscard]] Result<Record, DumpError> parse_watch();
+  [[nodiscard]] Result<Record, DumpError> parse_node();
   [[nodiscard]] bool parse_permissions(std::string_view text);
 
   std::string_view text_;
@@ -75,8 +73,7 @@ class DumpReader {
   std::vector<std::string> warnings_;
   std::uint32_t connections_ = 0;
   std::string connection_;  ///< how watch lines identify the most recent connection
-  DomId base_domid_ = 0;    ///< base domain for that connection's relative paths
-  std::string path_, token_, value_, permissions_text_, scratch_;
+  std::string path_, token_, value_, permissions_text_;
   std::vector<NodePerm> permissions_;
   bool failed_ = false;
   DumpError error_;

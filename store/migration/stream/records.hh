@@ -84,8 +84,8 @@ enum class WatchLayout : std::uint8_t {
 
 struct Watch {
   std::uint32_t connection = 0;
-  std::string_view path{};   ///< as sent by the client: relative, absolute or special
-  std::string_view token{};  ///< any bytes except NUL
+  std::string_view path{};   ///< as sent by the client, and not validated
+  std::string_view token{};  ///< contains a NUL only in an oxenstored dump
   /// The number of levels below the path to watch, or nullopt for no limit. Version 2 only.
   std::optional<std::uint16_t> depth{};
   WatchLayout layout = WatchLayout::kSpecified;
@@ -112,7 +112,7 @@ struct Node {
   TxId transaction = 0;               ///< unused if connection is 0
   std::uint16_t access = 0;           ///< unused if connection is 0
   std::span<const NodePerm> perms{};  ///< owner first; never empty if connection is 0
-  std::string_view path{};            ///< canonical path or special name
+  std::string_view path{};            ///< starts with '/' or '@'; not validated
   std::string_view value{};           ///< arbitrary bytes
 };
 

@@ -4,7 +4,6 @@
 #include <bit>
 #include <type_traits>
 
-#include "protocol/path.hh"
 #include "store/base/bytes.hh"
 #include "store/base/result.hh"
 #include "store/migration/stream/layout.hh"
@@ -241,9 +240,7 @@ StreamReader::Result StreamReader::decode_watch(Body& body) {
   const auto found = watch_strings_at(body.bytes(), body.position(), path_length, token_length);
   if (!found) {
     const std::string_view path = strings.substr(0, path_length);
-    const bool path_is_valid = !path.empty() && path.find('\0') == path.size() - 1 &&
-                               is_stream_watch_path(path.substr(0, path.size() - 1));
-    if (!path_is_valid) return tl::unexpected(Fault::kPath);
+    if (path.empty() || path.find('\0') != path.size() - 1) return tl::unexpected(Fault::kPath);
     body.skip_to(body.position() + path_length);
     return tl::unexpected(Fault::kToken);
   }
@@ -309,8 +306,7 @@ StreamReader::Result StreamReader::decode_node(Body& body) {
   }
   const bool is_absolute =
       !node.path.empty() && (node.path.front() == '/' || node.path.front() == '@');
-  if (!is_absolute || node.path.find('\0') != node.path.size() - 1 ||
-      !is_stream_watch_path(node.path.substr(0, node.path.size() - 1))) {
+  if (!is_absolute || node.path.find('\0') != node.path.size() - 1) {
     body.skip_to(path_offset);
     return tl::unexpected(Fault::kPath);
   }

@@ -24,7 +24,7 @@ enum class Fault : std::uint8_t {
   kRecordTooShort,  ///< the record is too short for its fields
   kExtraData,       ///< the record has extra data after its fields and padding
   kConnection,      ///< the connection has ID 0, an unknown type or flags, or inconsistent lengths
-  kPath,            ///< the path is invalid, has the wrong length or exceeds kMaxStreamPath
+  kPath,            ///< the path has the wrong length, or is relative in a node record
   kToken,           ///< the token does not have the declared length
   kPermission,      ///< unknown access letter or empty permission list
   kQuota,           ///< a quota has an empty name
@@ -46,7 +46,8 @@ struct StreamError {
 ///
 /// The contents of padding and the bodies of reserved record types are ignored. A record may be up
 /// to 7 bytes longer than its fields, because C xenstored includes the padding in the record length
-/// while the specification does not.
+/// while the specification does not. Guests choose the bytes of paths, so import_state() judges
+/// those.
 class StreamReader {
  public:
   /// Validates the stream header. `stream` must outlive the reader. Errors: kBadMagic, kVersion,

@@ -1,9 +1,7 @@
 #include "store/migration/stream/watch_layout.hh"
 
 #include <algorithm>
-#include <string>
 
-#include "protocol/path.hh"
 #include "store/migration/stream/layout.hh"
 
 namespace vxs::store::migration::stream {
@@ -21,19 +19,11 @@ bool all_zero(std::string_view bytes) noexcept {
 
 }  // namespace
 
-bool is_stream_watch_path(std::string_view path) {
-  if (path.size() > kMaxStreamPath) return false;
-  std::string scratch;
-  return protocol::canonicalize_path(path, {.allow_special = true, .guest_limit = kMaxStreamPath},
-                                     scratch)
-      .has_value();
-}
-
 std::optional<WatchStrings> watch_strings_at(std::string_view body, std::size_t offset,
                                              std::uint16_t path_length,
                                              std::uint16_t token_length) {
   const std::size_t end = offset + path_length + token_length;
-  if (path_length < 2 || token_length < 1 || end > body.size()) return std::nullopt;
+  if (path_length < 1 || token_length < 1 || end > body.size()) return std::nullopt;
   WatchStrings found;
   found.path = body.substr(offset, path_length);
   found.token = body.substr(offset + path_length, token_length);
@@ -41,14 +31,13 @@ std::optional<WatchStrings> watch_strings_at(std::string_view body, std::size_t 
   if (found.token.find('\0') != found.token.size() - 1) return std::nullopt;
   found.path.remove_suffix(1);
   found.token.remove_suffix(1);
-  if (!is_stream_watch_path(found.path)) return std::nullopt;
   found.body_bytes = body.size();
   return found;
 }
 
 std::optional<WatchStrings> find_watch_strings(std::string_view body, std::uint16_t path_length,
                                                std::uint16_t token_length) {
-  if (body.size() < kSpecifiedOffset) return std::nullopt;
+  if (body.size() < kSpecifiedOffset || path_length < 2) return std::nullopt;
   const auto try_layout = [&](std::size_t offset,
                               WatchLayout layout) -> std::optional<WatchStrings> {
     const std::size_t end = offset + path_length + token_length;

@@ -6,7 +6,7 @@
 // the depth, but expects the path at offset 10 when reading. No field identifies the layout, so it
 // is inferred from the strings.
 //
-// A layout matches if its offset holds a valid NUL-terminated path of the declared length, followed
+// A layout matches if its offset holds a non-empty path of the declared length, followed
 // by a token of the declared length and only zeros up to the end of the record. The specified
 // layout also requires the two bytes before the path to be zero.
 //
@@ -43,15 +43,11 @@ struct WatchStrings {
                                                              std::uint16_t path_length,
                                                              std::uint16_t token_length);
 
-/// Returns the path and the token at `offset`, or nullopt unless the path is valid and both are
-/// NUL-terminated strings of exactly the given lengths.
+/// Returns the path and the token at `offset`, or nullopt unless both are NUL-terminated
+/// strings of exactly the given lengths.
 [[nodiscard]] std::optional<WatchStrings> watch_strings_at(std::string_view body,
                                                            std::size_t offset,
                                                            std::uint16_t path_length,
                                                            std::uint16_t token_length);
-
-/// Returns true if `path` is a valid watch path (relative, absolute or special) of at most
-/// kMaxStreamPath bytes.
-[[nodiscard]] bool is_stream_watch_path(std::string_view path);
 
 }  // namespace vxs::store::migration::stream

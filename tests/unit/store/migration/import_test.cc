@@ -55,7 +55,7 @@ std::vector<std::string> import_notes(const std::vector<wire::Record>& records) 
 TEST(ImportTest, H8_RejectsRecordBeforeItsDependency) {
   EXPECT_THAT(import_error({ring(1, 5), wire::Watch{.connection = 2, .path = "/a"}}),
               HasSubstr("record 2, byte 48: watch refers to unknown connection 2"));
-  EXPECT_THAT(import_error({node("/a/b")}), HasSubstr("node /a/b is a duplicate or precedes"));
+  EXPECT_THAT(import_error({node("/a/b")}), HasSubstr("node '/a/b' precedes its parent"));
   EXPECT_THAT(import_error({wire::Node{.connection = 3, .path = "/a"}}),
               HasSubstr("node refers to unknown connection 3"));
 }
@@ -64,8 +64,6 @@ TEST(ImportTest, H8_RejectsDuplicateRecords) {
   EXPECT_THAT(import_error({wire::Global{}, wire::Global{}}), HasSubstr("duplicate GLOBAL_DATA"));
   EXPECT_THAT(import_error({ring(1, 5), ring(1, 6)}), HasSubstr("duplicate connection 1"));
   EXPECT_THAT(import_error({ring(1, 5), ring(2, 5)}), HasSubstr("duplicate ring for dom5"));
-  EXPECT_THAT(import_error({node("/"), node("/")}), HasSubstr("duplicate node /"));
-  EXPECT_THAT(import_error({node("/a"), node("/a")}), HasSubstr("/a is a duplicate"));
   EXPECT_THAT(import_error({wire::Domain{.domid = 5}, wire::Domain{.domid = 5}}),
               HasSubstr("duplicate domain record for dom5"));
 }
@@ -77,6 +75,28 @@ TEST(ImportTest, H9_RejectsRingWithReservedDomid) {
               HasSubstr("invalid target domid 65535"));
 }
 
+TEST(ImportTest, H8_SkipsWatchesThatOnlyStockDaemonsAccept) {
+  const std::string too_long(4000, 'x');
+  for (const std::string_view path : {"@a b", "@\xff", "@a//b", "@a/", "a/", too_long.c_str()}) {
+    EXPECT_THAT(import_notes({ring(1, 5), wire::Watch{.connection = 1, .path = path, .token = "t"},
+                              wire::Watch{.connection = 1, .path = "ok", .token = "t"}}),
+                ElementsAre(testing::AllOf(testing::StartsWith("dom5: skipped a watch on '"),
+                                           testing::SizeIs(testing::Lt(300)))))
+        << path;
+  }
+}
+
+TEST(ImportTest, H8_SkipsNodesThatTheTreeCannotHold) {
+  EXPECT_THAT(
+      import_notes({node("/a b"), node("/a b/c"), node("/d")}),
+      ElementsAre("skipped node '/a b': invalid path", "skipped node '/a b/c': invalid path"));
+  EXPECT_THAT(import_notes({node("/"), node("/"), node("/a"), node("/a")}),
+              ElementsAre("skipped a duplicate of node '/'", "skipped a duplicate of node '/a'"));
+  const std::string large = '/' + std::string(kMaxNameBytes + 1, 'x');
+  EXPECT_THAT(import_notes({node(large), node(large + "/b"), node(large + "/b/c"), node("/d")}),
+              ElementsAre(HasSubstr("xxx...' and its children: name or value too long")));
+}
+
 TEST(ImportTest, H8_ReportsSkippedRecords) {
   EXPECT_THAT(import_notes({ring(1, 5), wire::Transaction{.connection = 1, .id = 7},
                             wire::Node{.connection = 1, .path = "/node"}}),
@@ -84,7 +104,7 @@ TEST(ImportTest, H8_ReportsSkippedRecords) {
   EXPECT_THAT(import_notes({node("@test")}), ElementsAre("skipped unsupported special node @test"));
   EXPECT_THAT(import_notes({ring(1, 5), wire::Watch{.connection = 1, .path = "/a", .token = "t"},
                             wire::Watch{.connection = 1, .path = "/a", .token = "t"}}),
-              ElementsAre("connection 1: skipped a duplicate watch on /a"));
+              ElementsAre("dom5: skipped a duplicate watch on /a"));
   EXPECT_THAT(import_notes({wire::Domain{.domid = kDomIdAny}}),
               ElementsAre(HasSubstr("skipped a domain record with reserved domid 32757")));
   EXPECT_THAT(
@@ -105,7 +125,7 @@ TEST(ImportTest, H11_MissingWatchDepthIsUnlimitedAndReported) {
   State state;
   const auto imported = import_from(stream, state);
   ASSERT_TRUE(imported) << imported.error().message;
-  EXPECT_THAT(imported->notes, ElementsAre("connection 1: the depth of the watch on /abc is "
+  EXPECT_THAT(imported->notes, ElementsAre("dom5: the depth of the watch on /abc is "
                                            "missing from the stream; it fires at any depth"));
   const auto& watches = state.system.connections.at(1).watches;
   EXPECT_EQ(watches.find("/abc", "to")->depth, std::nullopt);

@@ -179,6 +179,16 @@ TEST_F(TakeOver, PreservesGuestRings) {
   EXPECT_EQ(read(dom0, "/local/domain/7"), "ENOENT");
 }
 
+TEST_F(TakeOver, Bug_SkipsWatchOnInvalidSpecialName) {
+  FakeGuest dom3 = guest(3);
+  (void)dom3.call(support::kWatch, zstrings({"@a b", "t"}));  // Accepted before Xen 4.18.
+  ASSERT_EQ(dom3.call(support::kWatch, zstrings({"w", "t"})).error(), "");
+  (void)dom3.drain();
+  swap();
+  ASSERT_EQ(write(dom3, "w", "1"), "");
+  EXPECT_THAT(dom3.drain(), ElementsAre(Event{"w", "t"}));
+}
+
 TEST_F(TakeOver, CanIntroduceGuestAfterSwap) {
   swap();
   FakeGuest dom4 = guest(4);

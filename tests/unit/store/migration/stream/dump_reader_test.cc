@@ -80,23 +80,21 @@ TEST(DumpReader, H13_ParsesOxenstoredDump) {
   EXPECT_THAT(reader.warnings(), IsEmpty());
 }
 
-TEST(DumpReader, H13_SkipsInvalidGuestControlledEntriesWithWarning) {
+TEST(DumpReader, H13_AcceptsAnythingThatGuestsChose) {
   const std::string text = kHeader + "dom,5,1,2,3\n" + watch("5", "@a b", "t") +
-                           watch("5", std::string(4000, 'x'), "t") + watch("5", "ok", "t") +
-                           node("/n", std::string_view("n5\0r9223372036854775807\0w6", 26)) +
-                           node("/@a b", "n0") + "later,1\n";
+                           node("/n", std::string_view("n5\0r9223372036854775807\0b-1\0w6", 30)) +
+                           node("/a b", "r70000") + "later,1\n";
   DumpReader reader(text);
   ASSERT_TRUE(reader.next());
-  EXPECT_EQ(reader.next(), Record(Watch{.connection = 1, .path = "ok", .token = "t"}));
+  EXPECT_EQ(reader.next(), Record(Watch{.connection = 1, .path = "@a b", .token = "t"}));
   const std::vector<NodePerm> remaining_perms{{.domid = 5},
                                               {.domid = 6, .access = protocol::Access::kWrite}};
   EXPECT_EQ(reader.next(), Record(Node{.perms = remaining_perms, .path = "/n"}));
+  const std::vector<NodePerm> dom0_only{{}};
+  EXPECT_EQ(reader.next(), Record(Node{.perms = dom0_only, .path = "/a b"}));
   EXPECT_EQ(reader.next(), Record(End{}));
-  EXPECT_THAT(
-      reader.warnings(),
-      ElementsAre(HasSubstr("line 3: skipped watch of connection 5 on @a b: invalid"),
-                  HasSubstr("line 4: skipped watch"), HasSubstr("line 7: skipped special node"),
-                  HasSubstr("line 8: skipped line of unknown type")));
+  EXPECT_THAT(reader.warnings(), ElementsAre(HasSubstr("line 5: assigned node /a b to dom0"),
+                                             HasSubstr("line 6: skipped line of unknown type")));
 }
 
 TEST(DumpReader, H13_ParsesWatchDepthFromNewerVersions) {

@@ -79,10 +79,8 @@ void expect_round_trip(const WatchFields& watch, WatchLayout layout) {
 /// Generates mostly short watches, for which the layouts are the hardest to distinguish.
 rc::Gen<WatchFields> any_watch() {
   const auto path = rc::gen::map(
-      rc::gen::container<std::string>(rc::gen::element('a', '/', '@', '-', 'Z', '0')),
-      [](const std::string& text) {
-        return is_stream_watch_path(text) ? text : "/" + std::string(text.size() % 5, 'x');
-      });
+      rc::gen::container<std::string>(rc::gen::element('a', '/', '@', '-', ' ', '\xff')),
+      [](const std::string& text) { return text.empty() ? "/" : text; });
   const auto token = rc::gen::container<std::string>(
       rc::gen::oneOf(rc::gen::element('a', '/', '\1', '\xff'), rc::gen::nonZero<char>()));
   const auto depth = rc::gen::oneOf(
@@ -116,7 +114,7 @@ TEST(WatchLayoutTest, H11_ShortRecordsAreUnambiguous) {
   }
   std::size_t checked = 0;
   for (const std::string& path : candidates) {
-    if (!is_stream_watch_path(path)) continue;
+    if (path.empty()) continue;
     for (const std::string& token : candidates) {
       for (const unsigned number :
            {0x0000U, 0x002fU, 0x2f2fU, 0x0061U, 0x612fU, 0x2f61U, 0x4040U}) {
