@@ -194,6 +194,7 @@ vxs_library(vxs_daemon
     update/incoming_swap.cc
     update/inherited_files.cc
     update/live_updater.cc
+    update/predecessor.cc
     update/slot_stream.cc
     update/stock_quotas.cc
     update/stock_update.cc

@@ -222,7 +222,7 @@ void Daemon::run() {
                                                  .on_tick = [this] { has_deferred_work_ = true; }});
   history_->update();
   start_supervisor_client();
-  service_.transports().start();
+  service_.start();
   if (service_.sessions().has_dropped_clients()) {
     const auto recorded =
         process::record_disconnect(resources_.config.socket_path,

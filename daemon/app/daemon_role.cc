@@ -14,6 +14,7 @@
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/daemonize.hh"
 #include "daemon/process/heap.hh"
+#include "daemon/update/takeover_report.hh"
 #include "daemon/update/update_marker.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"
@@ -59,6 +60,8 @@ Result<void> serve(Resources& resources, ConfigLoader& loader, EventLoop& loop,
   if (is_trial) resources.files.share_locks();
   // After an upgrade of the files, a restarted daemon still needs this version.
   (void)supervisor.keep(history::kProgramName, resources.history_program.fd());
+  if (const Descriptor report = inherited.take(swap::TakeoverReport::kName))
+    supervisor.release(swap::TakeoverReport::kName);
   inherited = {};
   huge_pages.reset();
   times.mark("ready");
@@ -77,7 +80,9 @@ int run_daemon(int argc, char** argv, int channel) {
   logging::hold(process::is_daemon_mode() ? logging::Target::kSyslog
                                           : logging::Target::kStandardError);
   Descriptor update_marker;
-  const auto fail = [&update_marker](const std::string& text) {
+  swap::TakeoverReport takeover;
+  const auto fail = [&update_marker, &takeover](const std::string& text) {
+    takeover.write(text);
     if (update_marker) UpdateMarker::record_failure(update_marker.get(), text);
     // Standard error reaches the terminal only during the first start.
     if (process::is_daemon_mode()) spdlog::critical("{}", text);
@@ -92,6 +97,7 @@ int run_daemon(int argc, char** argv, int channel) {
   if (inherited.update == supervisor::UpdateRole::kTrial) {
     update_marker.reset(::fcntl(supervisor.find_kept(kUpdateMarkerName), F_DUPFD_CLOEXEC, 0));
   }
+  takeover = swap::TakeoverReport::copy_of(supervisor.find_kept(swap::TakeoverReport::kName));
   times.mark("supervisor");
 
   ConfigLoader loader(argc, argv);

@@ -9,6 +9,7 @@
 #include "daemon/recovery/xen_setup.hh"
 #include "daemon/server/initial_tree.hh"
 #include "daemon/transport/quorum.hh"
+#include "daemon/update/takeover_report.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/version.hh"
 
@@ -25,6 +26,8 @@ Service::Service(Resources& resources, EventLoop& loop, Clock& clock)
 
 Result<void> Service::recover(supervisor::InheritedState& inherited, UpdateStart& update,
                               StartTimes& times) {
+  is_taking_over_ = resources_.supervisor.find_kept(swap::TakeoverReport::kName) >= 0;
+  if (rings_) rings_->set_owns_ports(!is_taking_over_);
   sessions_ = VXS_TRY(open_sessions(resources_.supervisor, inherited, update.on_trial()));
   fault_detector_.emplace(sessions_->area().crash_ledger().fault_flag());
   times.mark("sessions");
@@ -101,7 +104,7 @@ Result<void> Service::resume(Diagnostics& diagnostics, StartTimes& times) {
                                                             .lease = lease,
                                                             .supervisor = resources_.supervisor});
   resume_connections(recovered_, *sessions_, *server_, *sockets_, rings_.get());
-  transports_->flush();
+  if (!is_taking_over_) transports_->flush();
   server_->crashes().forget(CrashLedger::kHost);  // its abandoned work has been skipped
   times.mark("clients");
   return {};
@@ -136,6 +139,13 @@ void Service::record_start() {
     spdlog::error("cannot write to the journal; serving the recovered state read-only{}",
                   journal().damaged() ? "" : " until the journal is writable again");
   }
+}
+
+void Service::start() {
+  transports_->start();
+  if (!std::exchange(is_taking_over_, false)) return;
+  if (rings_) rings_->set_owns_ports(true);
+  transports_->flush();
 }
 
 void Service::serve_once() {

@@ -30,6 +30,8 @@ class Service {
   /// `diagnostics` must outlive this object.
   [[nodiscard]] Result<void> resume(Diagnostics& diagnostics, StartTimes& times);
 
+  /// Starts to accept input. Call this once the supervisor has been sent READY.
+  void start();
   /// Runs the event loop once: reads requests, executes them and sends the replies.
   void serve_once();
 
@@ -65,6 +67,8 @@ class Service {
   std::unique_ptr<RingServer> rings_;
   std::unique_ptr<SocketServer> sockets_;
   std::unique_ptr<Transports> transports_;
+  /// Until start(), the stock daemon may resume from its saved state, and send the same output.
+  bool is_taking_over_ = false;
 };
 
 }  // namespace vxs::daemon

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "daemon/logging/log.hh"
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/daemonize.hh"
 #include "daemon/process/second_start.hh"
 #include "daemon/reload/config_loader.hh"
@@ -44,6 +45,14 @@ void start_logging(const config::Config& config) {
   set_log_level(config.log_level);
 }
 
+/// Gives the host back to the stock daemon. Returns only if that is impossible.
+void refuse_takeover(const swap::Predecessor& predecessor, const std::string& reason,
+                     const config::Config& config) {
+  logging::start(logging::Target::kSyslog);
+  spdlog::error("live update: {}; {}", reason, predecessor.resume(reason, config).text());
+  logging::stop();
+}
+
 /// Returns `failure_code` if the supervisor itself cannot start.
 int supervise(supervisor::Options options, const config::Config& config, int failure_code) {
   // A supervisor that has re-executed itself is already in the background.
@@ -64,27 +73,33 @@ int supervise(supervisor::Options options, const config::Config& config, int fai
 }  // namespace
 
 int run_supervisor(std::vector<std::string> arguments, supervisor::Role role) {
+  const bool is_reexec = role.kind == supervisor::Role::Kind::kReexecutedSupervisor;
+  auto predecessor = is_reexec ? std::nullopt : swap::Predecessor::detect(arguments);
   const auto oxenstored = swap::parse_oxenstored_invocation(static_cast<int>(arguments.size()),
                                                             c_strings(arguments).data());
   if (oxenstored) arguments = oxenstored->daemon_args;
   const auto argc = static_cast<int>(arguments.size());
   std::vector<char*> argv = c_strings(arguments);
   if (const auto result = config::check_config(argc, argv.data(), config::process_environment())) {
+    if (predecessor) refuse_takeover(*predecessor, "the options request only a check", {});
     return print_early_exit(*result);
   }
   const ConfigLoader loader(argc, argv.data());
   // The daemon resolves relative paths after this process has changed its directory.
   ::setenv(config::kWorkingDirectoryVariable, loader.working_directory().c_str(), 1);
 
-  const bool is_reexec = role.kind == supervisor::Role::Kind::kReexecutedSupervisor;
   const bool has_clients = is_reexec || std::getenv("LISTEN_FDS") != nullptr;
   auto config = loader.read();
   if (!config) {
-    if (oxenstored && !is_reexec)
-      return handle_oxenstored_config_error(*oxenstored, config.error().reason());
+    if (oxenstored && oxenstored->probe_only)
+      return reply_to_oxenstored_probe(rejected(config.error().reason()));
     // Invalid files must not disconnect the clients of a predecessor, whose configuration is among
     // its descriptors. Under our unit, those may also arrive in a transfer.
     auto without_files = loader.parse({});
+    if (predecessor) {
+      refuse_takeover(*predecessor, config.error().reason(),
+                      without_files.value_or(config::Config()));
+    }
     const bool may_inherit = has_clients || std::getenv(supervisor::kManagedVariable) != nullptr;
     if (!is_reexec && !(may_inherit && without_files)) {
       const int code = handle_config_error(loader, config.error());
@@ -98,8 +113,9 @@ int run_supervisor(std::vector<std::string> arguments, supervisor::Role role) {
   // Each daemon reads the files again, and would find a pipe empty.
   if (std::error_code ignored;
       !is_reexec && std::filesystem::is_fifo(config->config_file, ignored)) {
-    return print_early_exit(
-        {"vxenstored: cannot use " + config->config_file + ": it is a pipe\n", 1});
+    const std::string reason = "cannot use " + config->config_file + ": it is a pipe";
+    if (predecessor) refuse_takeover(*predecessor, reason, *config);
+    return print_early_exit({"vxenstored: " + reason + '\n', 1});
   }
 
   supervisor::Options options;
@@ -114,7 +130,7 @@ int run_supervisor(std::vector<std::string> arguments, supervisor::Role role) {
   }
   if (config->daemonize) process::set_daemon_mode();  // The stock daemon has already detached.
   start_logging(*config);
-  return take_over(std::move(options), *config, oxenstored ? &*oxenstored : nullptr);
+  return take_over(std::move(options), *config, oxenstored ? &*oxenstored : nullptr, predecessor);
 }
 
 }  // namespace vxs::daemon

@@ -20,10 +20,7 @@ namespace {
 process::InheritedLocks take_inherited_locks(const config::Config& config,
                                              supervisor::InheritedState& inherited) {
   process::InheritedLocks locks;
-  for (const char* name :
-       {process::kStateLock, process::kJournalLock, process::kPidFileLock, process::kSocketLock}) {
-    locks[name] = inherited.take(name);
-  }
+  for (const char* name : process::kInstanceLocks) locks[name] = inherited.take(name);
   // The new daemon of a live update may have another state directory.
   if (Descriptor& state = locks[process::kStateLock];
       state && inherited.update == supervisor::UpdateRole::kTrial) {

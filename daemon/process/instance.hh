@@ -31,6 +31,8 @@ inline constexpr const char* kStateLock = "lock-state";
 inline constexpr const char* kJournalLock = "lock-journal";
 inline constexpr const char* kPidFileLock = "lock-pid-file";
 inline constexpr const char* kSocketLock = "lock-socket";
+inline constexpr const char* kInstanceLocks[] = {kStateLock, kJournalLock, kPidFileLock,
+                                                 kSocketLock};
 /// Replaces kStateLock in InheritedLocks if that lock may belong to another directory.
 inline constexpr const char* kUncheckedStateLock = "lock-state-unchecked";
 

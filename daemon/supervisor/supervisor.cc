@@ -19,6 +19,7 @@
 
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/crash_record.hh"
+#include "daemon/process/file_lock.hh"
 #include "daemon/process/instance.hh"
 #include "daemon/process/lock_holder.hh"
 #include "daemon/process/pid_file.hh"
@@ -74,6 +75,8 @@ std::string crash_cause(std::optional<int> wait_status) {
 /// The history writer skips a journal record after crashing on it twice. Allowing three restarts
 /// therefore lets the shutdown complete despite such a record.
 constexpr int kMaxShutdownRestarts = 3;
+/// Enough for the daemon to attribute repeated crashes to a guest, and to start without it.
+constexpr std::uint64_t kMaxTakeoverStarts = 5;
 /// How long an exit or a hot swap waits for a busy service manager.
 constexpr std::chrono::seconds kManagerTimeout{10};
 
@@ -115,6 +118,7 @@ Supervisor::Supervisor(const Options& options, Binary binary, Descriptor signals
     acceptor_.reserve_name(name);
   }
   has_predecessor_ = !kept_.all().empty();
+  if (options_.takeover_timeout) takeover_deadline_ = Clock::now() + *options_.takeover_timeout;
   // Restart the watchdog, which an earlier hot swap to C xenstored may have disabled.
   if (!options_.inherited.empty()) manager_.resume_monitoring();
   if (!options_.watchdog) {
@@ -156,10 +160,18 @@ Result<void> Supervisor::request_transfer() {
   return {};
 }
 
-int Supervisor::run() {
+Result<int> Supervisor::run() {
   mark_running();
   if (!child_) start_child();
-  while (!exit_code_) run_once();
+  while (!exit_code_ && !takeover_error_) run_once();
+  if (takeover_error_) {
+    (void)leave_service_manager();
+    broker_.stop_processes();
+    // The service manager and a daemon that is blocked in the kernel may still have copies.
+    for (const char* lock : process::kInstanceLocks) process::FileLock::release(kept_.find(lock));
+    clear_running_marker();
+    return tl::unexpected(*takeover_error_);
+  }
   const bool restarts = stopping_ && manager_.is_managed() && !stop_requested_;
   (void)manager_.send_all([this](const std::string& name) { return kept_.find(name); },
                           restarts ? kManagerTimeout : 0s);
@@ -189,6 +201,7 @@ void Supervisor::start_child() {
                     : Result<Child>(tl::unexpected(pair.error()));
   if (!child) {
     spdlog::error("supervisor: {}", child.error().text());
+    if (abandon_takeover_if_due(child.error().text())) return;
     if (may_have_clients() && consume_restart()) return schedule_restart();
     exit_code_ = EXIT_FAILURE;
     return;
@@ -298,6 +311,7 @@ void Supervisor::handle(Message& message) {
 
 void Supervisor::handle_ready(std::uint64_t capacity) {
   ready_since_ = Clock::now();
+  takeover_deadline_.reset();
   limit_check_interval_ = kMinLimitCheckInterval;
   limit_check_at_ = std::min(limit_check_at_, *ready_since_ + kMinLimitCheckInterval);
   acceptor_.set_capacity(capacity);
@@ -320,6 +334,10 @@ void Supervisor::reset_watchdog() {
   auto timeout = is_ready()           ? *options_.watchdog
                  : may_have_clients() ? options_.start_timeout
                                       : 0ms;
+  if (takeover_deadline_) {
+    const auto remaining = *takeover_deadline_ - Clock::now();
+    timeout = std::max(std::chrono::ceil<std::chrono::milliseconds>(remaining), kStopRetryDelay);
+  }
   // During shutdown the daemon waits for disk I/O without sending heartbeats.
   if (child_stopping_ && timeout != 0ms) timeout = std::max(timeout, options_.start_timeout);
   watchdog_.feed(timeout);
@@ -380,6 +398,12 @@ void Supervisor::handle_exit(pid_t pid, std::optional<int> known_status) {
     return;
   }
   if (selector_.is_on_trial()) return roll_back_update(status);
+  if (takeover_deadline_ && !stopping_) {
+    const std::string cause =
+        watchdog_.has_aborted() ? "not responding" : crash_cause(known_status);
+    if (status == 0) takeover_deadline_ = Clock::now();  // It would not be restarted.
+    if (abandon_takeover_if_due(cause)) return;
+  }
   // A clean exit before the first READY means that another instance is already running
   // (daemon/process/second_start.hh). Report readiness so that the service manager or parent
   // process stops waiting.
@@ -554,7 +578,7 @@ void Supervisor::run_once() {
   const auto first_process = std::ssize(watched);
   broker_.watch(watched);
   const auto first_listener = std::ssize(watched);
-  if (acceptor_.is_active()) {
+  if (acceptor_.is_active() && !takeover_deadline_) {
     for (const int fd : kept_.listeners()) watched.push_back({fd, POLLIN, 0});
   }
   if (::poll(watched.data(), watched.size(), poll_timeout(Clock::now())) < 0) {
@@ -698,19 +722,9 @@ void Supervisor::hand_over() {
   spdlog::info("supervisor: hot swap: executing {}", plan.file);
   VXS_CRASH_POINT("supervisor-handover-started");
   std::optional<Error> error;
-  if (manager_.active()) {
-    // Empty the descriptor store, because extra copies would keep connections open after the new
-    // program closes them. Also disable the watchdog, because that program does not send
-    // WATCHDOG=1.
-    for (const auto& [name, fd] : kept_.all()) manager_.remove(name);
-    manager_.notify("WATCHDOG_USEC=0");
-    if (manager_.is_managed()) manager_.notify("STATUS=Switched to " + plan.file);
-    // Descriptors that are still queued or delayed must not enter the store now.
-    const auto find_none = [](const std::string&) { return -1; };
-    if (!manager_.send_all(find_none, kManagerTimeout) && manager_.is_managed())
-      error = Error{.message = "hot swap cancelled because systemd is not responding"};
-    VXS_CRASH_POINT("supervisor-store-cleared");
-  }
+  if (manager_.is_managed()) manager_.notify("STATUS=Switched to " + plan.file);
+  if (!leave_service_manager())
+    error = Error{.message = "hot swap cancelled because systemd is not responding"};
   broker_.stop_processes();
   // Handle pending signals now. Later signals are delivered to the new program.
   handle_signal();
@@ -727,6 +741,25 @@ void Supervisor::hand_over() {
   manager_.resume_monitoring();
   backoff_ = std::chrono::milliseconds(0);
   schedule_restart();
+}
+
+/// Empties the descriptor store, because extra copies would keep connections open after a stock
+/// daemon closes them. Also disables the watchdog, because that daemon does not send WATCHDOG=1.
+bool Supervisor::leave_service_manager() {
+  if (!manager_.active()) return true;
+  for (const auto& [name, fd] : kept_.all()) manager_.remove(name);
+  manager_.notify("WATCHDOG_USEC=0");
+  // Descriptors that are still queued or delayed must not enter the store now.
+  const bool is_sent = manager_.send_all([](const std::string&) { return -1; }, kManagerTimeout);
+  VXS_CRASH_POINT("supervisor-store-cleared");
+  return is_sent || !manager_.is_managed();
+}
+
+bool Supervisor::abandon_takeover_if_due(const std::string& cause) {
+  if (!takeover_deadline_ || stopping_) return false;
+  if (Clock::now() < *takeover_deadline_ && starts_ < kMaxTakeoverStarts) return false;
+  takeover_error_ = Error{.message = "the daemon did not become ready (" + cause + ')'};
+  return true;
 }
 
 // --- Transfer ----------------------------------------------------------------

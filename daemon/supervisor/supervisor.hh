@@ -49,6 +49,10 @@ struct Options {
   /// there are any, the daemon is restarted even if it fails before it is first ready, because
   /// existing clients would otherwise be disconnected.
   std::vector<std::pair<std::string, int>> inherited;
+  /// Set in a hot swap that can be undone. If no daemon is ready within this time or after a few
+  /// starts, run() fails, and leaves no process, lock or stored descriptor behind. New clients wait
+  /// in the backlog of the socket meanwhile, where the previous daemon would find them.
+  std::optional<std::chrono::milliseconds> takeover_timeout;
   /// The Xenstore socket. Under vxenstored.service, this supervisor replaces any other that serves
   /// the socket (transfer.hh), and runs the daemon with that supervisor's arguments.
   std::string socket;
@@ -94,7 +98,7 @@ class Supervisor {
   Result<void> adopt(int channel);
   /// Replaces the supervisor of Options::socket, if there is one.
   Result<void> request_transfer();
-  [[nodiscard]] int run();
+  [[nodiscard]] Result<int> run();
 
  private:
   using Clock = std::chrono::steady_clock;
@@ -145,6 +149,10 @@ class Supervisor {
   [[nodiscard]] bool consume_restart() noexcept;
   void hold(bool held);
   void hand_over();
+  /// Returns false if the service manager has not received the changes.
+  [[nodiscard]] bool leave_service_manager();
+  /// Ends a takeover that has used up its time or its starts. `cause` describes the last start.
+  [[nodiscard]] bool abandon_takeover_if_due(const std::string& cause);
   void offer_transfer();
   [[nodiscard]] bool can_transfer() const noexcept;
   void begin_transfer();
@@ -193,7 +201,9 @@ class Supervisor {
   bool handover_invalid_ = false;              ///< HANDOVER was received but could not be parsed.
   Descriptor reexec_channel_;                  ///< Received with REEXEC.
   std::unique_ptr<TransferListener> transfer_listener_;
-  Channel successor_;  ///< Receives the descriptors when the daemon exits.
+  Channel successor_;           ///< Receives the descriptors when the daemon exits.
+  Deadline takeover_deadline_;  ///< Set until the first READY; see Options::takeover_timeout.
+  std::optional<Error> takeover_error_;
   std::optional<int> exit_code_;
   Deadline receive_at_;  ///< While set, messages from the daemon do not end a poll().
   std::chrono::seconds limit_check_interval_;

@@ -65,6 +65,7 @@ RingServer::RingServer(EventLoop& loop, Hypervisor& hypervisor)
     : loop_(loop), hypervisor_(hypervisor) {}
 
 RingServer::~RingServer() {
+  if (!owns_ports_) return;
   for (const auto& [port, ring] : by_port_) hypervisor_.unbind(port);
   if (virq_) hypervisor_.unbind(*virq_);
 }

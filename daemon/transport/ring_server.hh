@@ -44,7 +44,11 @@ class RingServer final : public Rings {
  public:
   /// `loop` and `hypervisor` must outlive this object.
   RingServer(EventLoop& loop, Hypervisor& hypervisor);
+  /// Unbinds the ports, unless they are borrowed.
   ~RingServer() override;
+  /// The ports are only borrowed while a takeover can be undone, because the previous daemon's
+  /// state refers to them by number.
+  void set_owns_ports(bool owns_ports) noexcept { owns_ports_ = owns_ports; }
 
   /// The sessions and the results of recovery. All must outlive the RingServer.
   struct RecoveryContext {
@@ -228,6 +232,7 @@ class RingServer final : public Rings {
   Server* server_ = nullptr;
   std::optional<RecoveryContext> recovered_;  ///< set by start()
   bool resumed_ = false;
+  bool owns_ports_ = true;
   EventHandle events_;
   std::function<void()> domains_changed_;
   std::optional<Port> virq_;

@@ -18,12 +18,10 @@
 #include <utility>
 
 #include "daemon/config/values.hh"
-#include "daemon/logging/log.hh"
-#include "daemon/logging/spdlog.hh"
 #include "daemon/process/directories.hh"
 #include "daemon/process/instance.hh"
 #include "daemon/process/xen_probe.hh"
-#include "daemon/supervisor/protocol/handover.hh"
+#include "daemon/supervisor/protocol/elf_note.hh"
 #include "daemon/update/handover_to_stock.hh"
 #include "daemon/update/inherited_files.hh"
 #include "daemon/xen/xen_hypervisor.hh"
@@ -31,7 +29,6 @@
 #include "protocol/wire.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/env.hh"
-#include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/base/text.hh"
 #include "store/migration/stream/dump_reader.hh"
@@ -67,9 +64,7 @@ constexpr auto kRequesterTimeout = 2s;
 /// Returns the path of this process's listening socket, or an empty string if there is none or it
 /// is unnamed.
 std::string listening_socket() {
-  std::error_code error;
-  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", error)) {
-    const int fd = parse_integer<int>(entry.path().filename().string()).value_or(-1);
+  for (const int fd : inherited_descriptors()) {
     if (!check_socket(fd, true)) continue;
     sockaddr_un address{};
     socklen_t size = sizeof address;
@@ -120,13 +115,10 @@ std::string find_large_directory(const store::Tree& tree) {
   return found;
 }
 
-/// True if `tree` is from xapi's own oxenstored, which has DIRECTORY_PART instead of large replies.
-/// vxenstored-enable uses the same test.
+/// True if `tree` is from an oxenstored that has DIRECTORY_PART instead of large replies.
 bool has_directory_part(const store::Tree& tree) {
   const store::Node* const node = tree.find(kProgramNode);
-  if (node == nullptr) return false;
-  const Descriptor program(::open(std::string(node->value()).c_str(), O_RDONLY | O_CLOEXEC));
-  return program && elf_contains(program.get(), "DIRECTORY_PART");
+  return node != nullptr && is_xapi_oxenstored(std::string(node->value()));
 }
 
 // --- Resuming oxenstored -----------------------------------------------------
@@ -188,8 +180,6 @@ bool reply_to_update_request(int fd, std::string_view text) {
   return ::send(fd, reply.data(), reply.size(), MSG_DONTWAIT | MSG_NOSIGNAL) > 0;
 }
 
-/// Sends the error to the client that requested the update. Otherwise the resumed oxenstored would
-/// reply OK although the update failed.
 void notify_requester(std::vector<pollfd> clients, std::string_view text) {
   const auto deadline = std::chrono::steady_clock::now() + kRequesterTimeout;
   for (;;) {
@@ -293,28 +283,22 @@ std::vector<std::string> compatibility_options(const OxenstoredInvocation& invoc
   return options;
 }
 
-Error resume_oxenstored(const OxenstoredInvocation& invocation, std::string_view reason) {
-  const auto env = make_posix_env();
-  const auto text = env->read_file(dump_path());
-  if (!text) return text.error();
-  const DumpSummary summary = scan_dump(*text);
-  const Descriptor program(::open(summary.program.c_str(), O_RDONLY | O_CLOEXEC));
-  if (!program || !elf_contains(program.get(), kDumpHeader)) {
-    return {.message =
-                "cannot find an oxenstored binary at '" + protocol::escaped(summary.program) + "'"};
-  }
-  // Without the listening socket, oxenstored would run alongside the real daemon and serve no
-  // clients.
-  if (listening_socket().empty())
-    return {.message = "not started by oxenstored: no listening socket was inherited"};
-  notify_requester(summary.clients, reason);
-  spdlog::error("live update: {}; resuming {}", reason, summary.program);
-  logging::stop();
-  supervisor::HandoverPlan plan{.file = summary.program, .arguments = invocation.original_args};
-  plan.arguments.front() = summary.program;
-  auto error = supervisor::exec_handover(plan, [](const std::string&) { return -1; });
-  logging::start(logging::Target::kSyslog);
-  return error;
+bool is_xapi_oxenstored(const std::string& program) {
+  const Descriptor file(::open(program.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+  return elf_contains(file.get(), "DIRECTORY_PART");
+}
+
+Result<std::string> find_oxenstored() {
+  std::string path = scan_dump(VXS_TRY(make_posix_env()->read_file(dump_path()))).program;
+  const Descriptor program(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+  if (elf_contains(program.get(), kDumpHeader) && !process::read_elf_note(program.get()))
+    return path;
+  return rejected("cannot find an oxenstored binary at '" + protocol::escaped(path) + "'");
+}
+
+void report_failure_to_requester(std::string_view reason) {
+  notify_requester(scan_dump(make_posix_env()->read_file(dump_path()).value_or("")).clients,
+                   reason);
 }
 
 }  // namespace vxs::swap

@@ -48,11 +48,15 @@ struct OxenstoredInvocation {
                                                              const store::Tree& tree,
                                                              std::vector<std::string>& warnings);
 
-/// Executes oxenstored again, which resumes from its own state dump and descriptors. First sends
-/// `reason` to the client that requested the update, if that client polls within two seconds.
-/// oxenstored's descriptors must still be unmodified. Returns only on failure, for example if the
-/// dump or the oxenstored binary is missing.
-[[nodiscard]] Error resume_oxenstored(const OxenstoredInvocation& invocation,
-                                      std::string_view reason);
+/// Returns true for xapi's own oxenstored, which alone implements DIRECTORY_PART. vxenstored-enable
+/// uses the same test.
+[[nodiscard]] bool is_xapi_oxenstored(const std::string& program);
+
+/// Returns the path of the oxenstored that wrote the state dump. Fails if either is missing.
+[[nodiscard]] Result<std::string> find_oxenstored();
+
+/// Sends `reason` to the client that requested the update, if that client polls within two seconds.
+/// Otherwise the resumed oxenstored would reply OK. Its descriptors must still be open.
+void report_failure_to_requester(std::string_view reason);
 
 }  // namespace vxs::swap

@@ -158,7 +158,7 @@ std::vector<std::string> stock_command(const config::Config& config,
 bool supports_stream_v2(int fd) { return file_contains(fd, daemon::kVersionNotSupported); }
 
 std::uint32_t stock_features(int fd) {
-  if (!file_contains(fd, "GET_QUOTA")) return daemon::kFeatureError;
+  if (!supports_stream_v2(fd) || !file_contains(fd, "GET_QUOTA")) return daemon::kFeatureError;
   return daemon::kFeatureError | daemon::kFeatureWatchDepth | daemon::kFeatureDomIdAny;
 }
 
@@ -170,16 +170,13 @@ bool elf_contains(int fd, std::string_view needle) {
 
 bool accepts_state_stream(int fd) { return elf_contains(fd, kStreamFile); }
 
-std::string installed_daemons() {
+std::vector<std::string> installed_daemons(const std::string& release) {
   glob_t found{};
-  std::string names;
-  if (::glob("/usr/lib/xen-*/bin/xenstored", 0, nullptr, &found) == 0) {
-    for (std::size_t i = 0; i < found.gl_pathc; ++i) {
-      names += (i == 0 ? "" : ", ") + std::string(found.gl_pathv[i]);
-    }
-  }
+  std::vector<std::string> paths;
+  if (::glob(("/usr/lib/xen-" + release + "/bin/xenstored").c_str(), 0, nullptr, &found) == 0)
+    paths.assign(found.gl_pathv, found.gl_pathv + found.gl_pathc);
   ::globfree(&found);
-  return names;
+  return paths;
 }
 
 Result<store::migration::ExportResult> write_stream(const HandoverState& state, EnvFile& file) {

@@ -41,7 +41,7 @@ namespace vxs::swap {
 [[nodiscard]] bool supports_stream_v2(int fd);
 
 /// Returns the Feature bits that the C xenstored in `fd` implements. Xen 4.22 is recognised by the
-/// name GET_QUOTA, which was added in that release. REQUIRES: supports_stream_v2(fd).
+/// name GET_QUOTA, which was added in that release.
 [[nodiscard]] std::uint32_t stock_features(int fd);
 
 /// Splits a -c command line at each run of characters from `separators`.
@@ -57,9 +57,9 @@ namespace vxs::swap {
 /// /usr/sbin/xenstored and /usr/sbin/oxenstored are the same wrapper script.
 [[nodiscard]] bool accepts_state_stream(int fd);
 
-/// Returns a comma-separated list of the C xenstored binaries installed by Debian's packages, one
-/// per Xen version. It is suggested to an administrator who specified a wrapper script.
-[[nodiscard]] std::string installed_daemons();
+/// Returns the C xenstored binaries that Debian's packages have installed for `release`, which is a
+/// Xen version such as "4.17", or "*".
+[[nodiscard]] std::vector<std::string> installed_daemons(const std::string& release);
 
 /// The quiesced state to hand over to C xenstored.
 struct HandoverState {

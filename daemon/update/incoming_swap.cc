@@ -1,7 +1,19 @@
 #include "daemon/update/incoming_swap.hh"
 
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
 #include <cstdio>
 #include <cstring>
+#include <exception>
+#include <functional>
+#include <map>
 #include <numeric>
 #include <optional>
 #include <string>
@@ -10,14 +22,19 @@
 
 #include "daemon/logging/log.hh"
 #include "daemon/logging/spdlog.hh"
+#include "daemon/process/daemonize.hh"
 #include "daemon/process/host_info.hh"
 #include "daemon/process/xen_probe.hh"
 #include "daemon/server/common/clock.hh"
 #include "daemon/server/initial_tree.hh"
+#include "daemon/supervisor/child.hh"
+#include "daemon/supervisor/protocol/channel.hh"
 #include "daemon/update/inherited_files.hh"
 #include "daemon/update/take_over.hh"
+#include "daemon/update/takeover_report.hh"
 #include "daemon/update/update_marker.hh"
 #include "daemon/xen/domain_list.hh"
+#include "daemon/xen/xen_hypervisor.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/env.hh"
 
@@ -43,64 +60,218 @@ std::optional<swap::XenSnapshot> query_xen(const config::Config& config) {
                            .channels = std::move(channels).value_or(std::vector<EventChannel>())};
 }
 
-/// Handles a hot swap that failed before any state was taken over. If the previous daemon was
-/// oxenstored, re-executes it so that clients are unaffected. Returns an exit status only if that
-/// is not possible.
-int abort_hot_swap(const swap::OxenstoredInvocation* oxenstored, std::string reason) {
-  if (oxenstored != nullptr) {
-    const auto error = swap::resume_oxenstored(*oxenstored, reason);
-    reason += "; cannot restart oxenstored: " + error.text();
-  }
-  spdlog::critical(
-      "live update: {}. The previous daemon has exited and the new one cannot take over. Its state "
-      "is in {}; load it with 'vxs import --replace'",
-      reason, oxenstored != nullptr ? swap::dump_path() : swap::stream_path());
-  return 1;
-}
-
 /// Arranges for the daemon to reply "OK" to the client that requested the live update. This is
 /// needed only for oxenstored, because the state stream of C xenstored already contains that reply.
-void queue_update_reply(swap::TakeoverResult& handover) {
+void queue_update_reply(supervisor::Options& options) {
   UpdateMarker marker{.stage = UpdateMarker::Stage::kTakenOver};
   marker.text = "OK";
   auto fd = marker.write();
-  if (fd) handover.descriptors.emplace_back(kUpdateMarkerName, fd.release());
+  if (fd) options.inherited.emplace_back(kUpdateMarkerName, fd.release());
 }
+
+/// The steps of a takeover. Everything that reads the saved state or a disk runs in a child
+/// process, so that this process survives a crash or a hang, and can still go back.
+class IncomingSwap {
+ public:
+  IncomingSwap(const config::Config& config, const swap::OxenstoredInvocation* oxenstored,
+               std::optional<swap::Predecessor>& predecessor)
+      : config_(config), oxenstored_(oxenstored), predecessor_(predecessor) {}
+
+  int run(supervisor::Options options) {
+    const auto resumable = predecessor_ ? predecessor_->check_resumable()
+                                        : rejected("no stock daemon is handing over");
+    if (resumable) {
+      timeout_ = config_.update_timeout;
+      if (config_.start_timeout.count() != 0) timeout_ = std::min(*timeout_, config_.start_timeout);
+    } else if (predecessor_) {
+      spdlog::warn("live update: a failure cannot be undone: {}", resumable.error().text());
+    }
+
+    auto imported =
+        run_in_child("import", [this](Channel& parent) { return import_state(parent); });
+    if (!imported) {
+      if (report_.read().empty()) discard_imported_state();  // It may have been written.
+      return go_back(imported.error().text());
+    }
+    for (supervisor::Message& message : *imported) {
+      message.type == MessageType::kKept
+          ? void(options.inherited.emplace_back(message.name, message.fd.release()))
+          : options.command.push_back(message.name);
+    }
+    const bool rebinds_ports =
+        process::detect_xen(config_.xen).present &&
+        std::ranges::count(*imported, kEventFdName, &supervisor::Message::name) == 0;
+    if (rebinds_ports && predecessor_) predecessor_->close_event_device();
+    if (oxenstored_ != nullptr) queue_update_reply(options);
+    if (resumable) {
+      options.inherited.emplace_back(swap::TakeoverReport::kName,
+                                     ::fcntl(report_.fd(), F_DUPFD_CLOEXEC, 3));
+    }
+    options.takeover_timeout = timeout_;
+    options.on_ready = [this] {
+      predecessor_.reset();
+      if (const auto removed = make_posix_env()->remove_file(saved_state()); !removed)
+        spdlog::warn("live update: {}", removed.error().text());
+      VXS_CRASH_POINT("takeover-ended");
+    };
+    const auto exit_status = supervisor::run(options);
+    if (exit_status) return *exit_status;
+    const std::string reported = report_.read();
+    if (resumable)
+      undo("release of the rings", [this] { return predecessor_->restore_xen_state(); });
+    discard_imported_state();
+    return go_back(reported.empty() ? exit_status.error().text() : reported);
+  }
+
+ private:
+  using Channel = supervisor::Channel;
+  using MessageType = supervisor::MessageType;
+  using SteadyClock = std::chrono::steady_clock;
+
+  [[nodiscard]] std::string saved_state() const {
+    return oxenstored_ != nullptr ? swap::dump_path() : swap::stream_path();
+  }
+
+  void restart_log() const {
+    logging::start(process::is_daemon_mode() ? logging::Target::kSyslog
+                                             : logging::Target::kStandardError);
+    spdlog::set_level(log_level_);
+  }
+
+  /// Calls `use` with an empty store.
+  auto with_initial_state(const auto& use) const {
+    const auto env = make_posix_env();
+    store::TreeStats stats;
+    store::PermTable perms;
+    return use(swap::InitialState{.env = *env,
+                                  .perms = perms,
+                                  .tree = initial_tree(stats, perms, config_.control_domid),
+                                  .boot_id = boot_id(),
+                                  .time_us = SystemClock().wall_us(),
+                                  .oxenstored = oxenstored_});
+  }
+
+  /// Imports the state, and sends the daemon's descriptors and additional options to `parent`.
+  Result<void> import_state(Channel& parent) const {
+    const auto result = VXS_TRY(with_initial_state([this](swap::InitialState initial) {
+      initial.xen = query_xen(config_);
+      return swap::take_over(config_, std::move(initial));
+    }));
+    for (const auto& warning : result.warnings) spdlog::warn("live update: {}", warning);
+    spdlog::info("live update: {}", result.summary);
+    const std::map<std::string, int> fds(result.descriptors.begin(), result.descriptors.end());
+    for (const auto& [name, fd] : fds) {
+      if (fd < 0) return rejected("cannot import the state: out of file descriptors");
+      parent.queue({.type = MessageType::kKept, .name = name});
+    }
+    for (const std::string& option : result.options)
+      parent.queue({.type = MessageType::kArgument, .name = option});
+    while (parent.send_pending([&fds](const std::string& name) { return fds.at(name); }))
+      (void)parent.wait(POLLOUT, SteadyClock::now() + std::chrono::seconds(1));
+    return {};
+  }
+
+  /// Runs a step of the way back. Its failure does not stop the others.
+  void undo(const char* name, const std::function<Result<void>()>& step) {
+    if (const auto done = run_in_child(name, [&step](Channel&) { return step(); }); !done)
+      spdlog::warn("live update: {}", done.error().text());
+  }
+
+  void discard_imported_state() {
+    if (!timeout_) return;  // Without a way back, the next daemon needs that state.
+    undo("removal of the imported state", [this] {
+      return with_initial_state([this](swap::InitialState initial) {
+        return swap::discard_imported_state(config_, std::move(initial));
+      });
+    });
+  }
+
+  /// Returns only if the host is left without a daemon.
+  int go_back(std::string reason) const {
+    if (predecessor_) reason += "; " + predecessor_->resume(reason, config_).text();
+    spdlog::critical(
+        "live update: {}. The previous daemon has exited and the new one cannot take over. Its "
+        "state is in {}; load it with 'vxs import --replace'",
+        reason, saved_state());
+    return 1;
+  }
+
+  /// Runs `work` in a child process for up to timeout_, and returns the messages that it has sent.
+  Result<std::vector<supervisor::Message>> run_in_child(
+      const std::string& name, const std::function<Result<void>(Channel&)>& work) {
+    auto ends = VXS_TRY(Channel::make_pair());
+    report_.write("");
+    logging::stop();  // Its thread would not exist in the child.
+    const pid_t pid = ::fork();
+    const int fork_error = errno;
+    restart_log();
+    if (pid < 0) return os_error("cannot start the " + name, fork_error);
+    if (pid == 0) {
+      ends.first.reset();
+      exit_after(work, Channel(std::move(ends.second)));
+    }
+    ends.second.reset();
+    auto child = VXS_TRY(supervisor::Child::adopt(pid));
+    auto messages = receive_all(Channel(std::move(ends.first)), name);
+    if (!messages) child.signal(SIGKILL);
+    // A child that is blocked in the kernel cannot exit, but never runs its own code again.
+    constexpr int kExitTimeoutMs = 2000;
+    pollfd exited{child.fd(), POLLIN, 0};
+    const auto status = ::poll(&exited, 1, kExitTimeoutMs) > 0 ? child.reap() : std::nullopt;
+    if (!messages || status == 0) return messages;
+    if (std::string reported = report_.read(); !reported.empty()) return rejected(reported);
+    return rejected("the " + name + " crashed" +
+                    (status ? " (" + supervisor::describe_status(*status) + ')' : ""));
+  }
+
+  [[noreturn]] void exit_after(const std::function<Result<void>(Channel&)>& work, Channel parent) {
+    (void)::prctl(PR_SET_PDEATHSIG, SIGKILL);
+    Result<void> result;
+    try {
+      result = work(parent);
+    } catch (const std::exception& error) {
+      result = rejected(error.what());
+    }
+    if (!result) report_.write(result.error().text());
+    logging::stop();
+    ::_exit(result ? 0 : 1);
+  }
+
+  Result<std::vector<supervisor::Message>> receive_all(Channel child,
+                                                       const std::string& name) const {
+    const auto deadline = SteadyClock::now() + timeout_.value_or(std::chrono::hours(24));
+    for (std::vector<supervisor::Message> messages;;) {
+      supervisor::Message message;
+      const auto received = child.receive(message);
+      if (received == Channel::ReceiveResult::kClosed) return messages;
+      if (received == Channel::ReceiveResult::kWouldBlock) {
+        if (child.wait(POLLIN, deadline)) continue;
+        return rejected("the " + name + " did not finish in time",
+                        "check that the state directory responds, or raise update-timeout");
+      }
+      if (received == Channel::ReceiveResult::kMalformed ||
+          (message.type == MessageType::kKept && !message.fd))
+        return rejected("cannot receive the result of the " + name + ": out of file descriptors");
+      messages.push_back(std::move(message));
+    }
+  }
+
+  const config::Config& config_;
+  const swap::OxenstoredInvocation* oxenstored_;
+  std::optional<swap::Predecessor>& predecessor_;  ///< Reset once a daemon is ready.
+  const spdlog::level::level_enum log_level_ = spdlog::get_level();
+  swap::TakeoverReport report_ = swap::TakeoverReport::create();
+  /// The time for each step. Unset if there is no way back, because waiting is then the best hope.
+  std::optional<std::chrono::milliseconds> timeout_;
+};
 
 }  // namespace
 
 int take_over(supervisor::Options options, const config::Config& config,
-              const swap::OxenstoredInvocation* oxenstored) {
+              const swap::OxenstoredInvocation* oxenstored,
+              std::optional<swap::Predecessor>& predecessor) {
   VXS_CRASH_POINT("takeover-executed");
-  const auto env = make_posix_env();
-  store::TreeStats stats;
-  store::PermTable perms;
-  auto handover = swap::take_over(config, {.env = *env,
-                                           .perms = perms,
-                                           .tree = initial_tree(stats, perms, config.control_domid),
-                                           .boot_id = boot_id(),
-                                           .time_us = SystemClock().wall_us(),
-                                           .xen = query_xen(config),
-                                           .oxenstored = oxenstored});
-  if (!handover) return abort_hot_swap(oxenstored, handover.error().text());
-  if (oxenstored != nullptr) queue_update_reply(*handover);
-  for (const auto& warning : handover->warnings) spdlog::warn("live update: {}", warning);
-  spdlog::info("live update: {}", handover->summary);
-  options.command.insert(options.command.end(), handover->options.begin(), handover->options.end());
-  options.inherited = std::move(handover->descriptors);
-  options.on_ready = [&] {
-    if (const auto removed = env->remove_file(handover->stream); !removed) {
-      spdlog::warn("live update: {}", removed.error().text());
-    }
-    VXS_CRASH_POINT("takeover-ended");
-  };
-  const auto exit_status = supervisor::run(options);
-  if (!exit_status) {
-    spdlog::critical("live update: {}; the previous state is in {}", exit_status.error().text(),
-                     handover->stream);
-    return 1;
-  }
-  return *exit_status;
+  return IncomingSwap(config, oxenstored, predecessor).run(std::move(options));
 }
 
 int reply_to_oxenstored_probe(const Result<void>& result) {
@@ -109,13 +280,6 @@ int reply_to_oxenstored_probe(const Result<void>& result) {
   logging::start(logging::Target::kSyslog);
   spdlog::error("live update refused; oxenstored keeps running: {}", result.error().text());
   return 1;
-}
-
-int handle_oxenstored_config_error(const swap::OxenstoredInvocation& oxenstored,
-                                   const std::string& reason) {
-  if (oxenstored.probe_only) return reply_to_oxenstored_probe(rejected(reason));
-  logging::start(logging::Target::kSyslog);
-  return abort_hot_swap(&oxenstored, reason);
 }
 
 }  // namespace vxs::daemon

@@ -49,16 +49,14 @@ void set_cloexec_nonblocking(int fd) {
   (void)::fcntl(fd, F_SETFL, ::fcntl(fd, F_GETFL) | O_NONBLOCK);
 }
 
-void close_inherited_except(const std::set<int>& wanted) {
-  std::vector<int> unwanted;
+std::vector<int> inherited_descriptors() {
+  std::vector<int> inherited;
   std::error_code error;
   for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", error)) {
     const int fd = parse_integer<int>(entry.path().filename().string()).value_or(-1);
-    if (fd <= STDERR_FILENO || wanted.contains(fd)) continue;
-    const int flags = ::fcntl(fd, F_GETFD);
-    if (flags >= 0 && (flags & FD_CLOEXEC) == 0) unwanted.push_back(fd);
+    if (fd > STDERR_FILENO && ::fcntl(fd, F_GETFD) == 0) inherited.push_back(fd);
   }
-  for (const int fd : unwanted) ::close(fd);
+  return inherited;
 }
 
 }  // namespace vxs::swap

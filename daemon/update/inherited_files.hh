@@ -1,8 +1,8 @@
 // Helpers for the files and descriptors that a stock daemon leaves when it executes vxenstored.
 #pragma once
 
-#include <set>
 #include <string>
+#include <vector>
 
 #include "store/base/result.hh"
 
@@ -24,9 +24,7 @@ namespace vxs::swap {
 /// Makes `fd` close-on-exec and non-blocking, as the supervisor requires of kept descriptors.
 void set_cloexec_nonblocking(int fd);
 
-/// Closes every inherited descriptor (one without close-on-exec) above 2 that is not in `wanted`.
-/// These are the previous daemon's log files, pipes and other descriptors that are no longer
-/// needed.
-void close_inherited_except(const std::set<int>& wanted);
+/// Returns the open descriptors above 2 that are not close-on-exec.
+[[nodiscard]] std::vector<int> inherited_descriptors();
 
 }  // namespace vxs::swap

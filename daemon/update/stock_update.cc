@@ -1,6 +1,7 @@
 #include "daemon/update/stock_update.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -35,7 +36,7 @@ namespace {
 /// override this check, because the host would be left without a store. That option only stops the
 /// update from waiting for open transactions.
 std::string unsupported_binary_error() {
-  const std::string names = swap::installed_daemons();
+  const std::string names = fmt::format("{}", fmt::join(swap::installed_daemons("*"), ", "));
   return fmt::format(
       "The file is not a xenstored binary that can take over: all connections and the contents of "
       "the store would be lost. oxenstored and wrapper scripts are not supported. Specify the C "
@@ -148,10 +149,8 @@ std::string StockUpdate::hand_over() {
     spdlog::info("live update: exiting; the supervisor will execute {}", request_->file);
     // Release the locks explicitly. C xenstored exits if it cannot lock the pid file, and the
     // service manager may hold copies of the locked descriptors for a little longer.
-    for (const char* lock : {process::kStateLock, process::kJournalLock, process::kPidFileLock,
-                             process::kSocketLock}) {
+    for (const char* lock : process::kInstanceLocks)
       process::FileLock::release(deps_.supervisor.find_kept(lock));
-    }
     exit_process(EXIT_SUCCESS);
   }
   spdlog::error("live update: {}; restarting the daemon", result.error().text());

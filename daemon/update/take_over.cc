@@ -56,8 +56,7 @@ class Takeover {
       : config_(config), initial_(std::move(initial)) {}
 
   Result<TakeoverResult> run() {
-    result_.stream = initial_.oxenstored != nullptr ? dump_path() : stream_path();
-    const auto stream = initial_.env.read_file(result_.stream);
+    const auto stream = initial_.env.read_file(saved_state_);
     if (!stream) return rejected(stream.error().message, stream.error().hint);
     VXS_TRY(lock());
     read_old_counters();
@@ -65,11 +64,18 @@ class Takeover {
     VXS_CRASH_POINT("takeover-stream-read");
     VXS_TRY(fill_area());
     VXS_CRASH_POINT("takeover-area-filled");
+    meta_.is_imported = true;
     VXS_TRY(write_state());
     VXS_CRASH_POINT("takeover-state-written");
     keep_descriptors();
     VXS_CRASH_POINT("takeover-descriptors-kept");
     return std::move(result_);
+  }
+
+  Result<void> discard() {
+    VXS_TRY(lock());
+    read_old_counters();
+    return write_state();
   }
 
  private:
@@ -129,7 +135,7 @@ class Takeover {
       }
     }
     auto imported = store::migration::import_state(stream, options, initial_.perms, initial_.tree);
-    if (!imported) return rejected(result_.stream + ": " + imported.error().message);
+    if (!imported) return rejected(saved_state_ + ": " + imported.error().message);
     imported_ = std::move(*imported);
     if (initial_.xen) verify_ports(initial_.xen->channels);
     store::migration::finalise_live_import(initial_.tree, options, imported_);
@@ -137,7 +143,7 @@ class Takeover {
       for (const daemon::DomainInfo& info : initial_.xen->domains) record_identity(info);
     }
     if (const auto checked = check_socket(imported_.descriptors.socket_fd, true); !checked) {
-      return rejected(result_.stream + ": invalid listening socket: " + checked.error().text());
+      return rejected(saved_state_ + ": invalid listening socket: " + checked.error().text());
     }
     return initial_.oxenstored != nullptr ? apply_oxenstored_settings() : Result<void>();
   }
@@ -280,7 +286,6 @@ class Takeover {
     meta_.boot_id = initial_.boot_id;
     meta_.time_us = initial_.time_us;
     meta_.clean_shutdown = true;
-    meta_.is_imported = true;
     const auto written = store::write_checkpoint(initial_.env, config_.journal_dir, meta_,
                                                  initial_.tree, imported_.system);
     if (!written) return rejected(written.error().message, written.error().hint);
@@ -305,7 +310,6 @@ class Takeover {
     keep_event_channels(wanted);
     wanted.insert(imported_.descriptors.socket_fd);
     result_.descriptors.emplace_back(kListenName, imported_.descriptors.socket_fd);
-    close_inherited_except(wanted);
     for (const int fd : wanted) set_cloexec_nonblocking(fd);
     const auto keep_duplicate = [this](const char* name, int fd) {
       result_.descriptors.emplace_back(name, ::fcntl(fd, F_DUPFD_CLOEXEC, 3));
@@ -326,6 +330,7 @@ class Takeover {
 
   const config::Config& config_;
   InitialState initial_;
+  const std::string saved_state_ = initial_.oxenstored != nullptr ? dump_path() : stream_path();
   TakeoverResult result_;
   std::optional<process::DirectoryLocks> locks_;
   bool old_journal_corrupt_ = false;
@@ -344,6 +349,10 @@ Result<TakeoverResult> take_over(const config::Config& config, InitialState init
   } catch (const std::bad_alloc&) {
     return rejected("cannot import the state: out of memory");
   }
+}
+
+Result<void> discard_imported_state(const config::Config& config, InitialState initial) {
+  return Takeover(config, std::move(initial)).discard();
 }
 
 }  // namespace vxs::swap

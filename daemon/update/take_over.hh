@@ -21,9 +21,8 @@ namespace vxs::swap {
 struct TakeoverResult {
   /// Descriptors for the supervisor, under the names that a restarted daemon expects: the listening
   /// socket, the clients, the session area, the directory locks and, on Xen, the event channel
-  /// device. The supervisor takes ownership; this struct does not close them.
+  /// device. This struct does not close them.
   std::vector<std::pair<std::string, int>> descriptors;
-  std::string stream;  ///< Path of the state file, which is removed once a daemon is ready.
   std::vector<std::string> options;  ///< Options to append to the daemon's command line.
   std::string summary;
   std::vector<std::string> warnings;  ///< Log messages about state that was not carried over.
@@ -52,7 +51,7 @@ struct InitialState {
 /// Imports the previous daemon's state. The store is written as a checkpoint that supersedes the
 /// existing journal and history, and in-flight data is placed in a new session area. The daemon can
 /// then start exactly as it would after a crash. Nothing is modified until the whole stream has
-/// been read. Call this before the supervisor runs and before starting any thread that opens files.
+/// been read.
 ///
 /// Fails if the stream is missing or invalid, if the directories are locked by another daemon or
 /// are not writable, or if the session area cannot be allocated. The stream and the descriptors are
@@ -63,5 +62,10 @@ struct InitialState {
 /// - A ring is disabled if it has in-flight data and cannot be given a slot.
 /// - The ports are rebound if the event channel descriptor is invalid.
 [[nodiscard]] Result<TakeoverResult> take_over(const config::Config& config, InitialState initial);
+
+/// Supersedes the result of take_over() with an empty store, as a hot swap to C xenstored does, so
+/// that a later vxenstored does not serve a state that the stock daemon has since changed.
+[[nodiscard]] Result<void> discard_imported_state(const config::Config& config,
+                                                  InitialState initial);
 
 }  // namespace vxs::swap

@@ -31,7 +31,7 @@ StockHost::StockHost(Kind kind)
 StockHost::~StockHost() {
   stock_.process().signal(SIGTERM);
   (void)stock_.process().wait(support::kDefaultTimeout);
-  support::expect_no_crash(output());
+  support::expect_no_crash(output(), expects_crashes_);
   for (int round = 0; round < 1000; ++round) {
     const auto remaining = processes();
     if (remaining.empty()) return;

@@ -50,11 +50,14 @@ class StockHost {
   [[nodiscard]] std::string output() const;
   [[nodiscard]] std::string dir() const { return dir_.path(); }
   [[nodiscard]] support::FakeMachine& machine() { return machine_; }
+  // Prevents a crash of vxenstored's daemon from failing the test.
+  void expect_crashes() { expects_crashes_ = true; }
 
  private:
   support::FakeMachine machine_;
   support::TempDir dir_{support::scratch_parent()};
   support::StockDaemon stock_;
+  bool expects_crashes_ = false;
 };
 
 }  // namespace vxs::test

@@ -21,6 +21,7 @@ vxs_test(update_integration_test
     update_test.cc
     swap/crash_point_on_exec.cc
     swap/crash_points_test.cc
+    swap/failed_takeover_test.cc
     swap/from_oxenstored_test.cc
     swap/guests_test.cc
     swap/round_trip_test.cc
@@ -30,7 +31,7 @@ vxs_test(update_integration_test
     swap/take_over_test.cc
     swap/version_2_test.cc
   LINK vxs_daemon vxs_guest_modes vxs_test_support
-  RUNS fake_xenstored_4_22 fakexen update_dummy vxenstored vxs
+  RUNS fake_xenstored_4_22 fakexen hang_before_ready update_dummy vxenstored vxs
   LABELS sanitize_long)
 
 # Repeats some of these tests on a Xen that offers the daemon only XEN_DOMCTL_get_domain_state.

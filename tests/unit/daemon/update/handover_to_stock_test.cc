@@ -104,7 +104,7 @@ TEST(AcceptsStateStream, H4_RequiresBinaryThatMentionsStateDump) {
 
 TEST(InstalledDaemons, IncludeThePackagedDaemon) {
   support::require_installed_xen_utils();
-  EXPECT_NE(installed_daemons().find(support::xen_program("xenstored")), std::string::npos);
+  EXPECT_THAT(installed_daemons("*"), testing::Contains(support::xen_program("xenstored")));
 }
 
 TEST(AppendOkReply, H5_ConsumesRequestAndQueuesReplyLast) {

@@ -2,6 +2,7 @@
 // moment at which a live update can fail. Its other threads continue.
 //
 // This happens only while the file HANG_BEFORE_READY exists. The library then prints its path.
+// If the file is not empty, the library throws an exception instead of blocking.
 #include <dlfcn.h>
 #include <poll.h>
 #include <sys/socket.h>
@@ -11,6 +12,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <stdexcept>
 
 #include "daemon/supervisor/protocol/message.hh"
 
@@ -30,6 +32,7 @@ extern "C" ssize_t sendmsg(int socket, const msghdr* message, int flags) {
   struct stat status {};
   if (file != nullptr && is_ready_message(*message) && ::stat(file, &status) == 0) {
     std::fprintf(stderr, "%s\n", file);
+    if (status.st_size != 0) throw std::runtime_error("injected failure");
     // Delay: lasts until the test kills the daemon.
     for (;;) ::poll(nullptr, 0, -1);
   }

@@ -58,8 +58,8 @@ void CrashPointOnExec::await_exec(pid_t pid) const {
 void CrashPointOnExec::wait_and_arm() {
   await_exec(pid_);
   pid_t target_pid = pid_;
-  // The supervisor may run the history program before it starts the daemon.
-  while (target_ == Target::kChild && target_pid == pid_) {
+  // The first child imports the state, and executes no program.
+  for (bool is_first = true; target_ == Target::kChild && target_pid == pid_; is_first = false) {
     (void)ptrace(PTRACE_CONT, pid_, nullptr, 0);
     int status = next_stop(pid_);
     while (!is_event(status, PTRACE_EVENT_FORK)) {
@@ -69,8 +69,9 @@ void CrashPointOnExec::wait_and_arm() {
     unsigned long child = 0;
     (void)ptrace(PTRACE_GETEVENTMSG, pid_, nullptr, &child);
     const auto child_pid = static_cast<pid_t>(child);
-    await_exec(child_pid);
-    if (std::filesystem::equivalent("/proc/" + std::to_string(child) + "/exe", program_))
+    is_first ? void(next_stop(child_pid)) : await_exec(child_pid);
+    if (!is_first &&
+        std::filesystem::equivalent("/proc/" + std::to_string(child) + "/exe", program_))
       target_pid = child_pid;
     (void)ptrace(PTRACE_DETACH, target_pid == child_pid ? pid_ : child_pid, nullptr, 0);
   }

@@ -15,7 +15,7 @@ class CrashPointOnExec {
  public:
   enum class Target : std::uint8_t {
     kProcess,  // The traced process, when it executes `program`.
-    kChild,    // Its first child after that, when the child executes `program`.
+    kChild,    // The first daemon that it then starts.
   };
   // Starts tracing `pid`. `addresses` are the locations of the crash point in `program`. Throws
   // std::runtime_error if the process cannot be traced.

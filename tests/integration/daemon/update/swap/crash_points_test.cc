@@ -246,29 +246,37 @@ TEST_P(SupervisorDuringTakeover, H7_CrashHasDocumentedOutcome) {
   expect_outcome(requester, "OK");
 }
 
-// The crash points of the takeover itself, of the checkpoint that it writes, and of the supervisor
-// while it starts the daemon.
+constexpr const char* kImportCrashes[] = {"takeover-stream-read",   "takeover-area-filled",
+                                          "checkpoint-written",     "checkpoint-renamed",
+                                          "takeover-state-written", "takeover-descriptors-kept"};
+
+TEST_F(SwapCrashPoints, H7_CrashDuringImportResumesStockDaemon) {
+  for (const std::string point : kImportCrashes) {
+    SCOPED_TRACE(point);
+    start_requests();
+    WireClient requester = client();
+    CrashPointOnExec crash_point(pid(), vxenstored_exe(), addresses(point),
+                                 CrashPointOnExec::Target::kProcess);
+    request_update(requester, vxenstored_binary());
+    crash_point.wait_and_arm();
+    EXPECT_EQ(update_reply(requester), "OK");
+    EXPECT_EQ(program(), stock_binary());
+    expect_clients_unaffected();
+  }
+}
+
+// The crash points of the supervisor, before the import and while it starts the daemon.
 constexpr CrashCase kTakeoverCrashes[] = {
-    {"takeover-executed", Preserved::kStream},
-    {"takeover-stream-read", Preserved::kStream},
-    {"takeover-area-filled", Preserved::kStream},
-    {"checkpoint-written", Preserved::kStream},
-    {"checkpoint-renamed", Preserved::kJournal},
-    {"takeover-state-written", Preserved::kJournal},
-    {"takeover-descriptors-kept", Preserved::kJournal},
-    {"supervisor-restarting", Preserved::kJournal},
-    {"supervisor-forked", Preserved::kJournal},
-    {"supervisor-sending-fd", Preserved::kJournal},
-    {"supervisor-keep-read", Preserved::kAll},
-    {"supervisor-kept", Preserved::kAll},
-    {"supervisor-ready", Preserved::kAll},
-    {"takeover-ended", Preserved::kAll},
+    {"takeover-executed", Preserved::kStream},  {"supervisor-restarting", Preserved::kJournal},
+    {"supervisor-forked", Preserved::kJournal}, {"supervisor-sending-fd", Preserved::kJournal},
+    {"supervisor-keep-read", Preserved::kAll},  {"supervisor-kept", Preserved::kAll},
+    {"supervisor-ready", Preserved::kAll},      {"takeover-ended", Preserved::kAll},
 };
 INSTANTIATE_TEST_SUITE_P(Points, SupervisorDuringTakeover, testing::ValuesIn(kTakeoverCrashes),
                          test_name);
 
 TEST(SwapCrashPointsList, AllListedSwapPointsAreTested) {
-  std::set<std::string> covered;
+  std::set<std::string> covered(std::begin(kImportCrashes), std::end(kImportCrashes));
   for (const auto& crash : kHandoverCrashes) covered.insert(crash.point);
   for (const auto& crash : kTakeoverCrashes) covered.insert(crash.point);
   // This point needs a service manager, and is tested in tests/integration/daemon/supervisor.
