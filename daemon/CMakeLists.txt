@@ -16,6 +16,7 @@ vxs_library(vxs_runtime
     process/crash_record.cc
     process/daemonize.cc
     process/directories.cc
+    process/domid_record.cc
     process/file_lock.cc
     process/file_system_probe.cc
     process/heap.cc
@@ -181,6 +182,7 @@ vxs_library(vxs_daemon
     history/shared_history.cc
     checkpoint/checkpoint_scheduler.cc
     checkpoint/checkpointer.cc
+    files/domids.cc
     files/instance_files.cc
     files/journal_files.cc
     files/listener.cc

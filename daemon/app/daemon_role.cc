@@ -39,7 +39,7 @@ Result<void> serve(Resources& resources, ConfigLoader& loader, EventLoop& loop,
   std::optional<process::ScopedHugePages> huge_pages(std::in_place);
   supervisor::Client& supervisor = resources.supervisor;
   const bool is_trial = inherited.update == supervisor::UpdateRole::kTrial;
-  VXS_TRY(resources.acquire(inherited));
+  VXS_TRY(resources.acquire(inherited, loader));
   if (resources.hypervisor && !is_trial) loader.save_for_boot(resources.config);
   times.mark("resources");
   resources.drop_privileges();

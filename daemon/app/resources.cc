@@ -14,6 +14,7 @@
 #include "daemon/client/history_sharing.hh"
 #include "daemon/config/runtime_directory.hh"
 #include "daemon/config/salvage.hh"
+#include "daemon/files/domids.hh"
 #include "daemon/history/history_storage.hh"
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/directories.hh"
@@ -85,7 +86,7 @@ Resources::Resources(config::Config initial_config, supervisor::Client& client,
           inherited.take(history::kProgramName)),
       files(config, client) {}
 
-Result<void> Resources::acquire(supervisor::InheritedState& inherited) {
+Result<void> Resources::acquire(supervisor::InheritedState& inherited, const ConfigLoader& loader) {
   const bool is_trial = inherited.update == supervisor::UpdateRole::kTrial;
   if (is_trial && config.history_enabled && history_program.fd() < 0)
     return tl::unexpected(history_program.error());
@@ -106,7 +107,8 @@ Result<void> Resources::acquire(supervisor::InheritedState& inherited) {
 
   spdlog::info("{}", xen.message);
   if (xen.present) {
-    config.store_domid = find_store_domid(config);
+    const auto choice = loader.has_saved_for_boot() ? DomidChoice::kSuccessor : DomidChoice::kFirst;
+    VXS_TRY(choose_domids(config, loader.given_domids(), is_trial ? DomidChoice::kTrial : choice));
     lacked_ring_file_ = ring_file_error() == ENOENT;
     hypervisor = VXS_TRY(open_xen(config, supervisor, inherited, xen.required));
   }

@@ -11,6 +11,7 @@
 #include "daemon/files/instance_files.hh"
 #include "daemon/files/journal_files.hh"
 #include "daemon/history/history_program.hh"
+#include "daemon/reload/config_loader.hh"
 #include "daemon/supervisor/client/client.hh"
 #include "daemon/transport/lease.hh"
 #include "daemon/xen/hypervisor.hh"
@@ -24,8 +25,10 @@ struct Resources {
   Resources(config::Config initial_config, supervisor::Client& client,
             supervisor::InheritedState& inherited);
 
-  /// Takes the resources out of `inherited`, or opens them. Fails as InstanceFiles::acquire() does.
-  [[nodiscard]] Result<void> acquire(supervisor::InheritedState& inherited);
+  /// Takes the resources out of `inherited`, or opens them. Fails as InstanceFiles::acquire() and
+  /// choose_domids() do.
+  [[nodiscard]] Result<void> acquire(supervisor::InheritedState& inherited,
+                                     const ConfigLoader& loader);
   /// Changes the user and confines the process, unless `config` disables that. No other thread may
   /// exist yet, so the log must be held (logging::hold()).
   void drop_privileges();

@@ -197,9 +197,10 @@ void add_general_options(CLI::App& app, std::optional<std::string>& config_file,
       setting = static_cast<DomId>(number_or_throw(names, text, kDomIdFirstReserved - 1));
     });
   };
-  add_domid_option("-m,--master-domid", "Set the domain that the daemon runs in (default 0)",
+  add_domid_option("-m,--master-domid",
+                   "Set the domain that the daemon runs in (default: query Xen)",
                    config.store_domid);
-  add_domid_option("-p,--priv-domid", "Set the privileged control domain (default 0)",
+  add_domid_option("-p,--priv-domid", "Set the privileged control domain (default: query Xen)",
                    config.control_domid);
   add_value_option(
       app, "-e,--event", "PORT",
@@ -437,6 +438,14 @@ class CommandLine {
   [[nodiscard]] const std::optional<std::string>& config_file() const { return config_file_; }
 
   /// REQUIRES: parse() has succeeded.
+  [[nodiscard]] GivenDomids given_domids() const {
+    GivenDomids given;
+    if (app_->count("--master-domid") != 0) given.store = config_.store_domid;
+    if (app_->count("--priv-domid") != 0) given.control = config_.control_domid;
+    return given;
+  }
+
+  /// REQUIRES: parse() has succeeded.
   Result<Config> build_config(const Environment& environment, const ConfigFiles& files) {
     assert(app_->parsed());
     const auto apply_options = [&](Config& config) {
@@ -491,6 +500,11 @@ Result<Config, EarlyExit> parse_config(int argc, const char* const* argv,
   auto config = command_line.build_config(environment, *files);
   if (!config) return tl::make_unexpected(config_error(config.error().text()));
   return *std::move(config);
+}
+
+GivenDomids given_domids(int argc, const char* const* argv) {
+  CommandLine command_line(argc, argv);
+  return command_line.parse() ? command_line.given_domids() : GivenDomids();
 }
 
 Result<void> check_runtime_paths(const Config& config) {

@@ -34,6 +34,14 @@ inline constexpr const char* kWorkingDirectoryVariable = "VXENSTORED_WORKING_DIR
 [[nodiscard]] Result<Config, EarlyExit> parse_config(int argc, const char* const* argv,
                                                      const Environment& environment);
 
+/// --master-domid and --priv-domid. Config does not distinguish an absent option from domid 0.
+struct GivenDomids {
+  std::optional<DomId> store, control;
+};
+
+/// REQUIRES: the command line is valid.
+[[nodiscard]] GivenDomids given_domids(int argc, const char* const* argv);
+
 /// Fails if one of the paths that the daemon needs in order to serve cannot exist on this host. Has
 /// no side effects, and does not access the state directory.
 [[nodiscard]] Result<void> check_runtime_paths(const Config& config);

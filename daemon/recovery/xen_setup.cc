@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "daemon/logging/spdlog.hh"
-#include "daemon/xen/domain_list.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
@@ -42,12 +41,6 @@ bool store_domain_has_ring(Hypervisor& hypervisor, const Domains& domains) {
 }
 
 }  // namespace
-
-DomId find_store_domid(const config::Config& config) {
-  if (config.store_domid != 0 || config.event_port == 0) return config.store_domid;
-  const auto list = DomainList::open();  // open_xen() reports the error
-  return list ? list->local_domid().value_or(0) : DomId{0};
-}
 
 Result<std::unique_ptr<Hypervisor>> open_xen(const config::Config& config,
                                              supervisor::Client& supervisor,

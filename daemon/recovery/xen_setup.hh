@@ -16,10 +16,6 @@
 
 namespace vxs::daemon {
 
-/// Returns the domain in which the daemon runs. init-xenstore-domain passes only --event to the
-/// domain that it creates, so Xen is queried if that option is given without --master-domid.
-[[nodiscard]] DomId find_store_domid(const config::Config& config);
-
 /// Opens the Xen devices, reusing the event channel descriptor in `inherited`. If that fails and
 /// Xen is not `required`, logs a warning and returns null.
 [[nodiscard]] Result<std::unique_ptr<Hypervisor>> open_xen(const config::Config& config,

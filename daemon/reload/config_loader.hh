@@ -42,6 +42,13 @@ class ConfigLoader {
       const Result<config::Config, config::EarlyExit>& parsed,
       const supervisor::InheritedState& inherited);
 
+  [[nodiscard]] config::GivenDomids given_domids() const {
+    return config::given_domids(argc_, argv_);
+  }
+  /// Returns whether a daemon has called save_for_boot() during this boot.
+  [[nodiscard]] bool has_saved_for_boot() const {
+    return load_boot_configuration(boot_configuration_path()).has_value();
+  }
   /// Saves `config` for a start with a new supervisor during this boot. Needs privileges.
   void save_for_boot(const config::Config& config) const;
   /// Saves `config` in the supervisor, for the daemon that is started if this one crashes.

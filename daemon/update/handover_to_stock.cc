@@ -130,6 +130,12 @@ std::vector<std::string> stock_command(const config::Config& config,
     const std::uint32_t value = quotas[quota] == 0 ? config::kQuotaValueMax : quotas[quota];
     if (value != stock_default) add_quota(quota, value, args);
   }
+  // All releases accept these options, but only in their long form. Without them, Xen 4.21 and
+  // later would detect the domids, even one that is 0 here.
+  if (config.store_domid != 0 || config.control_domid != 0) {
+    args.insert(args.end(), {"--master-domid", std::to_string(config.store_domid), "--priv-domid",
+                             std::to_string(config.control_domid)});
+  }
   if (command_line) {
     for (auto& arg : split_args(*command_line)) args.push_back(std::move(arg));
     const bool has_flag = std::find(args.begin() + 1, args.end(), kLiveUpdateFlag) != args.end();
@@ -144,8 +150,6 @@ std::vector<std::string> stock_command(const config::Config& config,
   if (!config.pid_file.empty()) add("--pid-file", config.pid_file);
   if (!config.trace_file.empty()) add("-T", config.trace_file);
   if (config.keep_orphans) args.emplace_back("-K");
-  if (config.store_domid != 0) add("--master-domid", std::to_string(config.store_domid));
-  if (config.control_domid != 0) add("--priv-domid", std::to_string(config.control_domid));
   if (config.event_port != 0) add("--event", std::to_string(config.event_port));
   const config::Config defaults;
   if (config.watch_event_timeout != defaults.watch_event_timeout) {

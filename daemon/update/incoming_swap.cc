@@ -20,6 +20,7 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/files/domids.hh"
 #include "daemon/logging/log.hh"
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/daemonize.hh"
@@ -35,6 +36,7 @@
 #include "daemon/update/update_marker.hh"
 #include "daemon/xen/domain_list.hh"
 #include "daemon/xen/xen_hypervisor.hh"
+#include "store/base/c_strings.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/env.hh"
 
@@ -73,9 +75,9 @@ void queue_update_reply(supervisor::Options& options) {
 /// process, so that this process survives a crash or a hang, and can still go back.
 class IncomingSwap {
  public:
-  IncomingSwap(const config::Config& config, const swap::OxenstoredInvocation* oxenstored,
+  IncomingSwap(config::Config config, const swap::OxenstoredInvocation* oxenstored,
                std::optional<swap::Predecessor>& predecessor)
-      : config_(config), oxenstored_(oxenstored), predecessor_(predecessor) {}
+      : config_(std::move(config)), oxenstored_(oxenstored), predecessor_(predecessor) {}
 
   int run(supervisor::Options options) {
     const auto resumable = predecessor_ ? predecessor_->check_resumable()
@@ -85,6 +87,14 @@ class IncomingSwap {
       if (config_.start_timeout.count() != 0) timeout_ = std::min(*timeout_, config_.start_timeout);
     } else if (predecessor_) {
       spdlog::warn("live update: a failure cannot be undone: {}", resumable.error().text());
+    }
+
+    const bool has_xen = process::detect_xen(config_.xen).present;
+    if (has_xen) {
+      const auto given = config::given_domids(static_cast<int>(options.command.size()),
+                                              c_strings(options.command).data());
+      if (const auto chosen = choose_domids(config_, given, DomidChoice::kFirst); !chosen)
+        return go_back(chosen.error().text());
     }
 
     auto imported =
@@ -99,8 +109,7 @@ class IncomingSwap {
           : options.command.push_back(message.name);
     }
     const bool rebinds_ports =
-        process::detect_xen(config_.xen).present &&
-        std::ranges::count(*imported, kEventFdName, &supervisor::Message::name) == 0;
+        has_xen && std::ranges::count(*imported, kEventFdName, &supervisor::Message::name) == 0;
     if (rebinds_ports && predecessor_) predecessor_->close_event_device();
     if (oxenstored_ != nullptr) queue_update_reply(options);
     if (resumable) {
@@ -256,7 +265,7 @@ class IncomingSwap {
     }
   }
 
-  const config::Config& config_;
+  config::Config config_;
   const swap::OxenstoredInvocation* oxenstored_;
   std::optional<swap::Predecessor>& predecessor_;  ///< Reset once a daemon is ready.
   const spdlog::level::level_enum log_level_ = spdlog::get_level();

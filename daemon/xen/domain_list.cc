@@ -107,6 +107,7 @@ static_assert(offsetof(StateRequest, domid) == 8 && offsetof(StateRequest, state
 constexpr std::uint16_t kStateShutdown = 1U << 1U;
 /// Corresponds to kDying. Xen raises VIRQ_DOM_EXC in this state, not in the preceding DYING state.
 constexpr std::uint16_t kStateDead = 1U << 3U;
+constexpr std::uint16_t kCapabilityControl = 1U << 0U;
 
 /// The maximum number of ports per domain (the limit of the FIFO ABI).
 constexpr Port kMaxPorts = 1U << 17;
@@ -291,6 +292,20 @@ bool DomainList::reports_handles() const noexcept {
 }
 
 HypervisorResult<DomId> DomainList::local_domid() const { return hypercalls_->local_domid(); }
+
+std::optional<DomId> DomainList::find_control_domain() const {
+  if (!hypercalls_->has_domain_state) return DomId{0};
+  std::optional<DomId> assumed;
+  for (DomId domid = 0; domid < kDomIdFirstReserved; ++domid) {
+    const auto reply = hypercalls_->control(kDomctlCall, StateRequest{.domid = domid});
+    if (reply && (reply->capabilities & kCapabilityControl) != 0 &&
+        (reply->state & kStateDead) == 0)
+      return domid;
+    // A FLASK policy may deny the query for some domains.
+    if (!reply && domid == 0 && !is_missing_domain(reply.error())) assumed = domid;
+  }
+  return assumed;
+}
 
 HypervisorResult<std::optional<DomainInfo>> DomainList::find(DomId domid) const {
   if (domid >= kDomIdFirstReserved) return std::nullopt;

@@ -7,7 +7,7 @@
 //   Operation                     Releases        Callers            Reports
 //   XEN_SYSCTL_getdomaininfolist  4.17 to 4.22    control domain     state, handle, shutdown reason
 //   XEN_DOMCTL_getdomaininfo      4.17 to 4.22    + Xenstore domain  the same, for one domain
-//   XEN_DOMCTL_get_domain_state   4.21 and later  + Xenstore domain  state, unique ID
+//   XEN_DOMCTL_get_domain_state   4.21 and later  + Xenstore domain  state, unique ID, capabilities
 //
 // The first two require the exact interface version, which any Xen release may change. The third is
 // stable, and is sufficient to serve guests.
@@ -45,6 +45,10 @@ class DomainList {
   [[nodiscard]] bool reports_handles() const noexcept;
   /// Returns the domain in which this process runs. Errors: an errno.
   [[nodiscard]] HypervisorResult<DomId> local_domid() const;
+  /// Returns the lowest domain with the control capability, as C xenstored does, or nullopt if
+  /// there is none. Assumes dom0 if Xen does not report its capabilities, as before 4.21. Issues a
+  /// hypercall for each domid up to the result.
+  [[nodiscard]] std::optional<DomId> find_control_domain() const;
 
   /// Returns nullopt if the domain does not exist. Errors: an errno.
   [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> find(DomId domid) const;

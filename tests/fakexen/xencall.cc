@@ -13,6 +13,7 @@ extern "C" {
 #include <cstring>
 #include <map>
 #include <memory>
+#include <string>
 #include <string_view>
 
 #include "tests/fakexen/current_machine.hh"
@@ -65,8 +66,14 @@ uint32_t store_domid() {
   return current_machine() == nullptr ? 0 : current_machine()->store_domid();
 }
 
+// Returns whether `domid` is the one in FAKEXEN_CONTROL_DOMID, or dom0 if that is unset.
+bool is_control_domain(uint32_t domid) {
+  const char* const variable = std::getenv("FAKEXEN_CONTROL_DOMID");
+  return std::to_string(domid) == (variable == nullptr ? "0" : variable);
+}
+
 // Xen's XSM_PRIV and XSM_XS_PRIV, without FLASK.
-bool in_control_domain() { return current_domid() == 0; }
+bool in_control_domain() { return is_control_domain(current_domid()); }
 bool may_query_domains() { return in_control_domain() || current_domid() == store_domid(); }
 
 int fail(int error) {
@@ -145,8 +152,12 @@ int get_domain_state(xen_domctl& call) {
   reply = {};  // a change can refer to a domain that no longer exists
   if (const auto domain = find(call.domain)) {
     reply.state = static_cast<uint16_t>(1 | (domain->shutdown ? 2 : 0) | (domain->dying ? 8 : 0));
-    reply.caps = static_cast<uint16_t>((domain->domid == 0 ? 3 : 0) |
-                                       (domain->domid == store_domid() ? 4 : 0));
+    // An ordinary dom0 does not have the Xenstore capability.
+    const uint32_t hardware =
+        std::getenv("FAKEXEN_HARDWARE_DOMAIN") != nullptr ? current_domid() : 0;
+    reply.caps = static_cast<uint16_t>(
+        (is_control_domain(domain->domid) ? 1 : 0) | (domain->domid == hardware ? 2 : 0) |
+        (domain->domid == store_domid() && domain->domid != 0 ? 4 : 0));
     // Xen's unique IDs are pseudo-random and use all 64 bits.
     reply.unique_id =
         ((uint64_t{domain->instance_id} << 16 | domain->domid) + 1) * 0x9E3779B97F4A7C15;

@@ -17,6 +17,7 @@
 #include "daemon/config/runtime_directory.hh"
 #include "daemon/config/salvage.hh"
 #include "daemon/config/settings.hh"
+#include "daemon/process/domid_record.hh"
 #include "daemon/process/host_info.hh"
 #include "store/base/env.hh"
 #include "store/base/error_text.hh"
@@ -232,8 +233,9 @@ Result<Location> Source::locate(StateDirAccess access, const Result<client::Stat
   found.journal_dir = config.journal_dir;
   found.runtime_dir = config.runtime_dir();
   found.socket = config.socket_path;
-  found.store_domid = config.store_domid;
-  found.control_domid = config.control_domid;
+  const auto domids = process::recorded_domids(config.socket_path).value_or(process::HostDomids());
+  found.store_domid = domids.store;
+  found.control_domid = domids.control;
   found.copies_dir = config.copies_dir;
   read_pool_settings(config.files, found);
   found.config_error = config::fault_of(config.files);

@@ -8,7 +8,9 @@
 #include <chrono>
 #include <filesystem>
 #include <fstream>
+#include <map>
 #include <optional>
+#include <stdexcept>
 #include <thread>
 
 #include "daemon/client/status.hh"
@@ -16,6 +18,7 @@
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/run_vxs.hh"
+#include "tests/support/stock_host.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
@@ -60,6 +63,7 @@ class SplitStore : public testing::Test {
     options.args.insert(options.args.end(), args.begin(), args.end());
     options.env["FAKEXEN_DOMID"] = std::to_string(kStoreDomid);
     if (hardware_domain) options.env["FAKEXEN_HARDWARE_DOMAIN"] = "1";
+    options.env.insert(env_.begin(), env_.end());
     options.machine = machine_.dir();
     daemon_.emplace(options);
   }
@@ -80,6 +84,7 @@ class SplitStore : public testing::Test {
   }
 
   FakeMachine machine_;
+  std::map<std::string, std::string> env_;  ///< Additional variables for start().
   std::optional<VxenstoredProcess> daemon_;
 };
 
@@ -263,6 +268,126 @@ TEST_F(SplitStore, A4_ServesAndLogsErrorWithoutControlDomainRing) {
     return at != std::string::npos && log.find("--event", at) != std::string::npos;
   })) << daemon_->output();
   EXPECT_THAT(daemon_->output(), Not(HasSubstr("cannot attach the ring of dom3:")));
+}
+
+/// Xen has built the daemon's domain at boot, so the daemon is started without options.
+class DetectedDomids : public SplitStore {
+ protected:
+  DetectedDomids() { machine_.create_domain(5); }
+
+  void boot(const char* release, const char* control, std::vector<std::string> args = {}) {
+    daemon_.reset();
+    env_ = {{"FAKEXEN_RELEASE", release}, {"FAKEXEN_CONTROL_DOMID", control}};
+    start(std::move(args), true);
+  }
+  /// Returns the domain as which socket clients act, and the permissions of the root.
+  std::string domids() {
+    auto client = socket();
+    const std::string name = "probe" + std::to_string(++probes_);
+    EXPECT_EQ(write_reply(client, name), "OK");
+    for (const std::string domid : {"0", "3", "5"}) {
+      if (request(client, kRead, {"/local/domain/" + domid + "/" + name}) == "v")
+        return domid + " " + request(client, kGetPerms, {"/"});
+    }
+    return "unknown";
+  }
+
+ private:
+  int probes_ = 0;
+};
+
+TEST_F(DetectedDomids, F14_UsesDomidsThatXenReports) {
+  for (const char* release : {"4.21", "4.22", "future"}) {
+    for (const std::string control : {"0", "3", "5"}) {
+      boot(release, control.c_str());
+      EXPECT_EQ(domids(), "3 n" + control) << release;
+    }
+  }
+  boot("4.17", "0");
+  EXPECT_EQ(domids(), "3 n0");
+}
+
+TEST_F(DetectedDomids, F14_OwnRingIsPrivilegedInControlDomain) {
+  boot("4.21", "3");
+  auto kernel = kernel_ring(kStoreDomid);
+  auto guest6 = guest(kernel, 6);
+  EXPECT_EQ(write_reply(guest6, "data"), "OK");
+  auto dom0 = kernel_ring(0);
+  EXPECT_EQ(request(kernel, kIntroduce, std::string_view(dom0.introduce_payload())), "OK");
+  expect_no_privilege(dom0);
+}
+
+TEST_F(DetectedDomids, F14_OptionsTakePrecedence) {
+  boot("4.21", "5", {"--priv-domid", "0"});
+  EXPECT_EQ(domids(), "3 n0");
+  boot("4.21", "5", {"-m0"});
+  EXPECT_EQ(domids(), "0 n5");
+  boot("4.21", "none", {"--priv-domid=3"});
+  EXPECT_EQ(domids(), "3 n3");
+}
+
+TEST_F(DetectedDomids, F14_RefusesWithoutControlDomain) {
+  for (const char* release : {"4.21", "4.22"}) {
+    EXPECT_THAT([&] { boot(release, "none"); },
+                testing::ThrowsMessage<std::runtime_error>(
+                    testing::AllOf(HasSubstr("cannot identify the control domain"),
+                                   HasSubstr("--master-domid 3 --priv-domid"))));
+  }
+}
+
+TEST_F(DetectedDomids, F14_RestartKeepsDomidsWhateverXenReports) {
+  boot("4.21", "5");
+  for (const char* control : {"none", "0"}) {
+    daemon_->options().env["FAKEXEN_CONTROL_DOMID"] = control;
+    daemon_->restart();
+    EXPECT_EQ(domids(), "3 n5") << control;
+    auto client = socket();
+    EXPECT_EQ(request(client, kRelease, {"5"}), "EINVAL") << control;
+  }
+}
+
+// Version 0.5.0 acted as dom0 without these options, and left the same files.
+TEST_F(DetectedDomids, F14_KeepsStoreOfPredecessorThatActedAsDom0) {
+  boot("4.21", "3", {"--master-domid", "0", "--priv-domid", "0"});
+  daemon_->options().args = {"--history", "off"};
+  daemon_->restart();
+  EXPECT_EQ(domids(), "0 n0");
+  EXPECT_THAT(daemon_->output(), HasSubstr("although Xen reports 3 and 3"));
+}
+
+TEST_F(DetectedDomids, F14_LiveUpdateKeepsDomids) {
+  boot("4.21", "3");
+  auto client = socket();
+  ASSERT_EQ(StockHost::live_update(client, StockHost::vxenstored_binary()), "OK");
+  EXPECT_EQ(domids(), "3 n3");
+}
+
+TEST_F(DetectedDomids, F14_StockDaemonGetsDomids) {
+  boot("4.21", "3");
+  auto client = socket();
+  ASSERT_EQ(StockHost::live_update(client, StockHost::stock_binary()), "OK") << daemon_->output();
+  auto kernel = kernel_ring(kStoreDomid);
+  EXPECT_EQ(request(kernel, kIsDomainIntroduced, {"3"}), "T") << "the ring must be privileged";
+  daemon_->kill9();  // C xenstored does not handle SIGTERM.
+}
+
+TEST_F(DetectedDomids, F14_VxsExportsRingOfStoreDomain) {
+  boot("4.21", "3");
+  ASSERT_TRUE(daemon_->terminate());
+  const auto exported =
+      run_vxs({"export", "--journal-dir", daemon_->journal_dir(), daemon_->dir() + "/stream"},
+              {{"XENSTORED_RUNDIR", daemon_->dir()}});
+  EXPECT_THAT(exported.out, HasSubstr(", 1 ring,")) << "dom0 has no ring\n" << exported.err;
+}
+
+TEST(DaemonInDom0, F14_StartsWithoutControlDomain) {
+  FakeMachine machine;
+  const VxenstoredProcess daemon(
+      {.args = {"--history", "off"},
+       .env = {{"FAKEXEN_RELEASE", "4.22"}, {"FAKEXEN_CONTROL_DOMID", "none"}},
+       .machine = machine.dir()});
+  FakeGuest dom0(machine.machine(), 0);
+  EXPECT_EQ(request(dom0, kGetPerms, {"/"}), "n0");
 }
 
 TEST(VxsInDom0, NamesXenstoreDomain) {

@@ -60,6 +60,13 @@ TEST(StockCommand, H4_ExplicitCommandLineOverridesConfigAndFollowsQuotas) {
               ElementsAre("/x/xenstored", "-W", "512", "-E", "5", "-K", "-U"));
 }
 
+TEST(StockCommand, F14_PassesBothDomidsOutsideDom0) {
+  config::Config config;
+  config.store_domid = 3;
+  EXPECT_THAT(stock_command(config, stock_defaults(), false, "/x/xenstored", "-K"),
+              ElementsAre("/x/xenstored", "--master-domid", "3", "--priv-domid", "0", "-K", "-U"));
+}
+
 TEST(SupportsStreamV2, H8_SearchesBinaryForMarkerString) {
   const std::string marker = "Migration stream version not supported.";
   const auto supports_v2 = [](const std::string& content) {

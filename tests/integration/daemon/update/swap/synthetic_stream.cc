@@ -86,7 +86,8 @@ void SyntheticStream::start_daemon(const std::vector<std::string>& options) {
   command.argv = {StockHost::vxenstored_binary(), "--no-fork", "--pid-file", dir_.path() + "/pid",
                   "-U"};
   command.argv.insert(command.argv.end(), options.begin(), options.end());
-  command.env = {{"XENSTORED_RUNDIR", dir_.path()}};
+  command.env = env_;
+  command.env["XENSTORED_RUNDIR"] = dir_.path();
   command.unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"};
   command.output = dir_.path() + "/output";
   support::preload_fakexen(machine_.dir(), command);

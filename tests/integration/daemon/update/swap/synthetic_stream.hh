@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -60,6 +61,7 @@ class SyntheticStream : public testing::Test {
   support::TempDir dir_{"/dev/shm"};
   Descriptor listener_;
   std::optional<support::ChildProcess> process_;
+  std::map<std::string, std::string> env_;  // Additional variables for the daemon.
 
  private:
   std::string stream_;

@@ -4,6 +4,7 @@
 //
 // IDs such as H8 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "daemon/client/lists.hh"
@@ -24,6 +25,20 @@ using testing::HasSubstr;
 using testing::Not;
 
 namespace migration = store::migration::stream;
+
+TEST_F(SyntheticStream, F14_InheritedClientActsAsDomainThatXenReports) {
+  machine_.create_domain(3);
+  ASSERT_TRUE(machine_.machine().make_store_domain(3));
+  env_ = {{"FAKEXEN_RELEASE", "4.21"}, {"FAKEXEN_DOMID", "3"}};
+  WireClient client(socket_path());
+  const Descriptor accepted(::accept(listener_.get(), nullptr, nullptr));
+  begin(migration::Version::k1, -1);
+  put(migration::Connection{.id = 2, .spec = migration::SocketSpec{.fd = accepted.get()}});
+  put_domain_paths({});
+  start_daemon();
+  EXPECT_EQ(support::write(client, "mine", "v"), "");
+  EXPECT_EQ(support::read(client, "/local/domain/3/mine"), "v");
+}
 
 TEST_F(SyntheticStream, H8_WrongEvtchnDescriptorIsLoggedAndPortsAreRebound) {
   machine_.create_domain(3);
