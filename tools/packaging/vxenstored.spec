@@ -5,7 +5,7 @@
 # If the macro `built` is defined, the binaries in that build directory are packaged without
 # rebuilding them (`tools/package rpm --built`).
 Name: vxenstored
-Version: 0.5.0
+Version: 0.6.0
 Release: 1%{?dist}
 Summary: Crash-safe Xenstore daemon with Git history
 # The web UI contains Preact (MIT) and htm (Apache-2.0). See tools/packaging/debian/copyright.
@@ -150,6 +150,9 @@ fi
 %{_mandir}/man8/vxenstored-replicate.8*
 
 %changelog
+* Mon Jan 04 2027 vxenstored maintainers <maintainers@vxenstored.example> - 0.6.0-1
+- See CHANGELOG.md in the source tarball.
+
 * Sat Jan 02 2027 vxenstored maintainers <maintainers@vxenstored.example> - 0.5.0-1
 - See CHANGELOG.md in the source tarball.
 
