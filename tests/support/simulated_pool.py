@@ -80,7 +80,7 @@ class PoolHost(SimulatedHost):
         """Starts or restarts `serve` or `agent`, with more variables."""
         self.stop(service)
         self.configure()
-        command, environment = self._command(service.replace("agent", "mirror"))  # The build may be of 0.4.0.
+        command, environment = self._command(service)
         with open(self.dir / "log", "a") as log:
             self.services[service] = Background(*command, env=environment | variables, stdout=log, stderr=log,
                                                 start_new_session=True)

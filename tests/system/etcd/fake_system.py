@@ -48,7 +48,6 @@ def start(unit):
     with open(f"/run/{unit}.log", "a", encoding="utf-8") as log:
         # Without its directory, the program is found in the build tree.
         command = settings["ExecStart"].split("/", 3)[3]
-        command = command.replace("replicate agent", "replicate mirror")  # The build may be of 0.4.0.
         process = subprocess.Popen(
             ["sh", "-c", "exec " + command], env=environment, cwd="/",
             user=settings.get("User"), group=settings.get("User"), extra_groups=[],
