@@ -99,7 +99,6 @@ void add_common(CLI::App& app, ParsedArgs& parsed) {
 void add_agent(CLI::App& app, ParsedArgs& parsed) {
   CLI::App* agent =
       cli11::add_subcommand(app, "agent", "Publish this host's heartbeat, VMs and locks");
-  agent->alias("mirror");  // for the units of 0.4.0
   agent->footer(
       "Runs until it receives a signal.\n\n"
       "Examples:\n"
@@ -208,7 +207,7 @@ void add_copies(CLI::App& pool, CopiesOptions& options) {
       "  vxs pool copies --enable         Keep the copies wherever etcd runs\n"
       "  vxs pool copies --delete host-a  Delete the history of a removed host\n");
   copies->add_flag("--enable", options.enable, "Keep the copies on the machines that run etcd");
-  copies->add_option("--servers,--holders", options.servers, "Keep the copies on these machines")
+  copies->add_option("--servers", options.servers, "Keep the copies on these machines")
       ->type_name("NAME...")
       ->delimiter(',')
       ->check(check_name)

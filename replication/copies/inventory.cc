@@ -24,7 +24,7 @@ std::string_view sharing_name(Sharing sharing) {
 }
 
 std::string format_offer(const Offer& offer) {
-  // 0.4.0 requires the last field.
+  // 0.5.0 requires the last field, which this release ignores.
   return fmt::format("sharing={} stamp={} age-us={} redacted=0", sharing_name(offer.sharing),
                      offer.state.stamp.empty() ? "-" : offer.state.stamp,
                      std::min(offer.state.age_us, kMaxPeerNumber));
@@ -32,8 +32,7 @@ std::string format_offer(const Offer& offer) {
 
 Result<Offer> parse_offer(std::string_view text) {
   FieldReader fields(text);
-  std::string name = fields.word("sharing");
-  if (fields.number<int>("redacted") != 0) name = sharing_name(Sharing::kOptedOut);  // from 0.4.0
+  const std::string name = fields.word("sharing");
   const auto* const sharing = std::ranges::find(kSharingNames, name);
   SourceState state{.stamp = fields.word("stamp"), .age_us = fields.number<std::int64_t>("age-us")};
   if (!fields.is_valid() || sharing == kSharingNames.end() || state.stamp.size() > kMaxStampBytes ||

@@ -16,8 +16,6 @@ inline constexpr std::string_view kOfferRequest = "offer";  ///< replies with an
 inline constexpr std::string_view kListRequest = "list";    ///< replies with an Inventory
 /// Serves the history of the named host.
 inline constexpr std::string_view kFetchRequest = "fetch";
-/// The same, as sent by a 0.4.0 member whose own history is in memory.
-inline constexpr std::string_view kViewRequest = "view";
 /// Replies with the hosts whose current copy lacks the named VM, one per line.
 inline constexpr std::string_view kSearchRequest = "search";
 /// Replies with the machines of the pool, one per line. Fails unless etcd has just confirmed them.

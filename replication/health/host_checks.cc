@@ -103,7 +103,7 @@ void check_membership(const PoolContents& pool, client::PoolStatus& status) {
   }
 }
 
-/// Includes the members that are down, whose old release may have left its journal in etcd.
+/// Includes the members that are down, because they can return with their old release.
 void check_versions(const PoolContents& pool, client::PoolStatus& status) {
   for (const PoolStore& host : pool.stores) {
     if (find_member(pool.members, host.name) == nullptr) continue;
@@ -111,7 +111,7 @@ void check_versions(const PoolContents& pool, client::PoolStatus& status) {
     status.add(
         "pool-misconfigured",
         fmt::format("{} has an unsupported release, older than {}.", host.name, kPreviousRelease),
-        fmt::format("Disk locks and secrets are at risk. Upgrade it to {} first, or run 'vxs pool "
+        fmt::format("Disk locks are at risk. Upgrade it to {} first, or run 'vxs pool "
                     "remove {}'.",
                     kPreviousRelease, host.name));
   }

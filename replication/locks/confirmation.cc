@@ -4,11 +4,9 @@
 #include <fmt/ranges.h>
 
 #include <cerrno>
-#include <limits>
 
 #include "protocol/escape.hh"
 #include "replication/etcd/fields.hh"
-#include "store/base/read_text.hh"
 #include "store/base/replace_file.hh"
 
 namespace vxs::replication {
@@ -44,30 +42,13 @@ Result<std::optional<std::uint64_t>> read_joined_cluster(Env& env, const Machine
                          "may let this machine use an obsolete etcd cluster");
 }
 
-/// Returns whether 0.4.0 has seen a member of `cluster` reply from another cluster.
-bool has_recorded_departure(const Machine& machine, std::uint64_t cluster) {
-  const std::string text =
-      read_text(machine.state_dir + "/../vxenstored-pool/etcd-clusters").value_or("");
-  return std::ranges::any_of(split_lines(text), [cluster](std::string_view line) {
-    FieldReader fields(line);
-    return fields.number<std::uint64_t>("cluster") == cluster && !fields.list("departed").empty();
-  });
-}
-
-/// Returns the first record of a boot, or the first one after an upgrade from 0.4.0.
+/// Returns the first record of a boot.
 Result<Confirmation> initial_confirmation(Env& env, const Machine& machine) {
   const auto joined = VXS_TRY(read_joined_cluster(env, machine));
   if (joined) return Confirmation{machine.boot_id, *joined};
+  // A machine that has used a cluster is bound to it, even if a full disk prevented that record.
   const LocalLocks local = VXS_TRY(update_local_locks(machine));
-  Confirmation record{machine.boot_id, local.last_seen.cluster.id};
-  if (has_recorded_departure(machine, record.cluster)) {
-    // 0.4.0 sends its usual heartbeats even in a cluster that it refuses to use.
-    record.since = std::numeric_limits<std::int64_t>::max();
-  } else {
-    record.is_confirmed =
-        local.generation_id == local.last_seen.generation_id;  // synced during this boot
-  }
-  return record;
+  return Confirmation{machine.boot_id, local.last_seen.cluster.id};
 }
 
 Result<Confirmation> update_confirmation_files(const Machine& machine,

@@ -47,9 +47,8 @@ std::optional<LockReport> parse_lock_report(const KeyValue& entry) {
     report.interval = kLockHeartbeatInterval;
     report.error = "its report in etcd is malformed";
   }
-  // 0.4.0 lacks this field, and reports an error to a cluster that it does not use.
-  const bool is_confirmed = fields.number<int>("confirmed") == 1;
-  report.is_confirmed = fields.is_valid() ? is_confirmed : report.error.empty();
+  // This field is optional, because etcd keeps the last report of a host that died with 0.4.0.
+  report.is_confirmed = fields.is_valid() && fields.number<int>("confirmed") == 1;
   return report;
 }
 

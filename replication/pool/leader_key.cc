@@ -13,7 +13,7 @@
 namespace vxs::replication {
 namespace {
 
-/// The names in etcd, which 0.4.0 must be able to read.
+/// The names in etcd, which the previous release must be able to read.
 constexpr std::array<std::string_view, 7> kStateNames{
     "mirroring", "stopped", "restoring", "serving", "resigned", "uploading", "recovering"};
 

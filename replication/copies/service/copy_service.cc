@@ -55,9 +55,6 @@ CopyService::CopyService(Settings settings, const config::Config& config)
              .policy = rejected("the pool's members are unknown, because etcd is unavailable",
                                 "see 'vxs pool status'")},
       copies_(settings_.name, paths_, std::bind_front(&CopyService::open, this)) {
-  // 0.4.0 kept some copies in memory, where no redaction would reach them now.
-  const client::CopyPaths obsolete{paths_.daemon_socket, paths_.run_directory()};
-  for (const std::string& host : obsolete.hosts()) (void)delete_copy(obsolete.copy(host));
   for (const Task task : {&CopyService::read_policy, &CopyService::survey_servers,
                           &CopyService::plan_copies, &CopyService::answer_queries}) {
     threads_.emplace_back([this, number = threads_.size(), task] { repeat(number, task); });
@@ -285,7 +282,7 @@ Result<Upstream> CopyService::serve(std::string_view request) {
   std::shared_ptr<void> slot(nullptr, [this](void* /*unused*/) { --serving_workers_; });
   if (is_busy) return rejected(settings_.name + " is serving too many other fetches", "try again");
   if (verb == kSearchRequest) return search_copies(std::string(request)).and_then(text_reply);
-  if (verb != kFetchRequest && verb != kViewRequest) return invalid("unknown request");
+  if (verb != kFetchRequest) return invalid("unknown request");
   Upstream worker = VXS_TRY(serve_fetch(std::string(request)));
   worker.carrier = std::make_shared<std::array<std::shared_ptr<void>, 2>>(
       std::array{std::move(slot), std::move(worker.carrier)});

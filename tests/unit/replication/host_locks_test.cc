@@ -671,34 +671,21 @@ TEST_F(PoolLock, EmptyListOfVotersConfirmsNothing) {
   EXPECT_THAT(a.attach(), HasSubstr("no voting members"));
 }
 
-TEST_F(PoolLock, HeartbeatOfThePreviousReleaseConfirmsUnlessItReportsAnError) {
+TEST_F(PoolLock, HeartbeatConfirmsOnlyIfItIsMarkedAsConfirmed) {
   reboot_without_e3(a);
-  for (const std::string error : {"it does not use this etcd cluster", ""}) {
+  for (const std::string field : {"", "confirmed=0 ", "confirmed=1 "}) {
     EXPECT_THAT(a.attach(), HasSubstr("not confirmed"));
     (void)etcd.commit({.puts = {{LockReport{"b", b.machine.boot_id}.key(),
-                                 "sequence=9 interval-ms=1 time=0 error=" + error}}});
+                                 "sequence=9 interval-ms=1 time=0 " + field + "error="}}});
   }
   EXPECT_EQ(a.attach(), "");
 }
 
-TEST_F(PoolLock, UpgradeConfirmsUnlessTheHostHasRebootedOrRecordedADeparture) {
-  for (Node* node : {&a, &b, &c}) {
-    node->link.replies.emplace();
-    ASSERT_TRUE(std::filesystem::remove(node->machine.state_dir + "/cluster"));
-    ASSERT_TRUE(std::filesystem::remove(node->machine.run_dir + "/confirmation"));
-    std::filesystem::create_directory(node->dir.path() + "/vxenstored-pool");
-    std::ofstream(node->dir.path() + "/vxenstored-pool/etcd-clusters")
-        << "cluster=1 voters=1,2,3 addresses=e3:2379 departed="
-        << (node == &c ? "e3:2379\n" : "\n");
-  }
-  b.reboot();
-  EXPECT_THAT(b.sync(), HasSubstr("not confirmed"));
-  EXPECT_THAT(c.sync(), HasSubstr("not confirmed"));
-  EXPECT_EQ(a.sync(), "");
-  EXPECT_EQ(b.sync(), "");
-  EXPECT_THAT(c.sync(), HasSubstr("not confirmed"));
-  EXPECT_EQ(c.confirm(), "");
-  EXPECT_EQ(c.sync(), "");
+TEST_F(PoolLock, HostWithoutARecordOfItsClusterUsesOnlyTheOneThatItLastSaw) {
+  ASSERT_TRUE(std::filesystem::remove(a.machine.state_dir + "/cluster"));
+  a.reboot();
+  etcd.restore(FakeEtcd(etcd), true);
+  EXPECT_THAT(a.attach(), HasSubstr("has not joined"));
 }
 
 TEST_F(PoolLock, OnlyAHostThatWasRegisteredByHandAdoptsARestoredCluster) {
