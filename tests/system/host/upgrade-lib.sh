@@ -95,7 +95,7 @@ transparently() {
   start=$(history_git rev-parse main)
   dump_store >/run/nodes
   rm -f /run/stop-writer
-  python3 /test/check_clients /run/xenstored/socket /run/stop-writer &
+  python3 /test/check_clients /run/xenstored/socket /run/stop-writer /run/no-new-clients &
   writer=$!
   within 60 not has_value /tests/packages 0
 
