@@ -17,7 +17,9 @@ class UnsupportedRelease(unittest.TestCase):
     def setUp(self):
         host = self.host = self.enterContext(SimulatedHost())
         version = run(BUILD / "daemon/vxenstored", "--version").stdout.split()[1]
-        self.old_version = re.sub("[1-9]", "0", version)
+        # The commit must not change, because the linker may use the string's end for another literal.
+        release, plus, commit = version.partition("+")
+        self.old_version = re.sub("[1-9]", "0", release) + plus + commit
         host.build = host.dir / "old"
         (host.build / "daemon").mkdir(parents=True)
         (host.build / "tools").symlink_to(BUILD / "tools")
