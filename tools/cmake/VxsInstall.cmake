@@ -47,8 +47,8 @@ endif()
 # systemd searches lib on every architecture, so these do not use CMAKE_INSTALL_LIBDIR.
 install(DIRECTORY systemd/ DESTINATION lib/systemd/system
   FILES_MATCHING PATTERN "*.service" PATTERN "*.timer")
-install(PROGRAMS systemd/create-users systemd/git-as-owner systemd/launch
-  DESTINATION lib/vxenstored)
+install(PROGRAMS systemd/create-users systemd/git-as-owner DESTINATION lib/vxenstored)
+install(PROGRAMS tools/packaging/vxenstored-enable DESTINATION lib/vxenstored RENAME launch)
 install(FILES systemd/vxenstored.sysusers.conf DESTINATION lib/sysusers.d RENAME vxenstored.conf)
 install(FILES systemd/vxenstored.tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME vxenstored.conf)
 

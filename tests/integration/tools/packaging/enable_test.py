@@ -1,49 +1,47 @@
-"""Tests vxenstored-enable on a xapi host that consists of stubs in a directory.
+"""Tests vxenstored-enable, vxenstored-disable and launch on hosts that consist of stubs in a directory.
 
-tests/system/packages/lifecycle tests it with real daemons. $VXS_BASH selects the shell, such as a
-build of the bash 4.2 that XCP-ng 8 has.
+tests/system/packages/lifecycle tests them with real daemons. $VXS_BASH selects the shell, such as a
+build of the bash 4.2 that XCP-ng 8 has. The Debian hosts use /bin/sh.
 """
 
 import os
-import pty
 import re
 import shutil
+import socket
 import subprocess
 import tempfile
 import unittest
 from pathlib import Path
 
 SCRIPT = Path(__file__).resolve().parents[4] / "tools/packaging/vxenstored-enable"
-BASH = shutil.which(os.environ.get("VXS_BASH", "bash"))
 DROP_IN = "etc/vxenstored/vxenstored.d/00-enable.toml"
 SETTINGS = "etc/sysconfig/xencommons"
 DUMP = "run/xenstored/state_dump"
-WARNING = "cannot resume from its state dump"
+DISABLE = "vxenstored-disable"
 
 
-class XapiHost(unittest.TestCase):
+class Host(unittest.TestCase):
+    """The file `running` holds the path of the running daemon. Each live update runs the file `swap`."""
+
+    shell = [shutil.which("sh")]
+
     def setUp(self):
-        self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        script = re.sub(r"(?<![\w}])/(etc|run|sys|usr)/", rf"{self.root}\g<0>", SCRIPT.read_text())
-        self.write("vxenstored-enable", script)
-        self.write("vxenstored-disable", script)
-        self.write("etc/xensource-inventory", "")
-        self.write("etc/xen/oxenstored.conf", "quota-maxentity = 8192\n")
-        for path, text in {
-            "usr/lib/vxenstored/create-users": "",
-            "usr/sbin/vxenstored": "# DIRECTORY_PART",
-            "xapi/oxenstored": "# DIRECTORY_PART",
-            "xen/oxenstored": "",
-            "bin/id": "echo 0",
-            "bin/xenstore-read": "cat running",
-            "bin/xenstore-control": """case $1 in
-                live-update) if [ -e fail-late ]; then rm running; false; else : >running; fi ;;
-                *) [ -e running ] && [ ! -s running ] && echo '"version":' ;;
-            esac""",
-        }.items():
-            self.write(path, f"#!/bin/sh\n{text}\n").chmod(0o755)
-        for tool in "awk cat grep mkdir mv readlink rm rmdir sed tail timeout".split():
+        self.root = Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
+        script = self.relocate(SCRIPT.read_text())
+        for name in "vxenstored-enable", DISABLE, "launch":
+            self.write(name, script)
+        self.write("sys/hypervisor/version/major", "4\n")
+        self.write("sys/hypervisor/version/minor", "20\n")
+        self.write("proc/xen/capabilities", "control_d\n")
+        self.program("usr/lib/vxenstored/create-users", ": >users")
+        self.program("usr/sbin/vxenstored", '[ "$1" != --no-fork ] || echo "$@"  # DIRECTORY_PART')
+        self.program("bin/id", "echo 0")
+        self.program("swap", 'echo "$1" >running')
+        for tool in "awk cat grep ln mkdir mv readlink rm rmdir sed tail timeout".split():
             (self.root / "bin" / tool).symlink_to(shutil.which(tool))
+
+    def relocate(self, text):
+        return re.sub(r"(?<![\w}])/(etc|proc|run|sys|usr)/", rf"{self.root}\g<0>", text)
 
     def write(self, name, text):
         path = self.root / name
@@ -51,21 +49,320 @@ class XapiHost(unittest.TestCase):
         path.write_text(text)
         return path
 
+    def program(self, name, text=""):
+        self.write(name, f"#!/bin/sh\n{self.relocate(text)}\n").chmod(0o755)
+
     def read(self, name):
         return (self.root / name).read_text()
 
-    def boot(self, origin):
-        self.write("running", f"{self.root}/{origin}/oxenstored")
-        self.write(SETTINGS, f'XENSTORED="{self.read("running")}"\n')
+    def install_clients(self, directory):
+        self.program(f"{directory}/xenstore-read", """[ -e running ] || exit 1
+            [ "$1" != /tool/xenstored ] || grep 'oxenstored$' running || :""")
+        self.program(f"{directory}/xenstore-control", """case $1 in
+            live-update) shift; exec ./swap "$@" ;;
+            vxs-status) grep -qs 'vxenstored$' running && echo '"version":' ;;
+        esac""")
 
-    def run_script(self, *arguments, name="vxenstored-enable", status=0, terminal=None):
+    def start(self, daemon):
+        self.write("running", f"{self.root}/{daemon}\n")
+
+    def assert_running(self, daemon):
+        self.assertEqual(self.read("running"), f"{self.root}/{daemon}\n")
+
+    def run_script(self, *arguments, name="vxenstored-enable", status=0):
         result = subprocess.run(
-            [BASH, "--posix", name, *arguments], cwd=self.root, env={"PATH": f"{self.root}/bin"},
-            stdin=terminal or subprocess.DEVNULL, stdout=subprocess.PIPE,
-            stderr=terminal or subprocess.STDOUT, text=True, timeout=300, check=False)
+            [*self.shell, name, *arguments], cwd=self.root, env={"PATH": f"{self.root}/bin"},
+            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+            timeout=300, check=False)
         self.assertEqual(result.returncode, status, result.stdout)
-        self.assertNotRegex(result.stdout, r"line \d+:")
-        return result.stdout
+        self.assertNotRegex(result.stdout, r"(line|:) \d+: ")
+        return result.stdout.replace(str(self.root), "")
+
+    def snapshot(self, directory=""):
+        return {path: os.readlink(path) if path.is_symlink() else path.is_file() and path.read_text()
+                for path in (self.root / directory).rglob("*")}
+
+    def expect_refusal(self, reason, daemons, *arguments, name="vxenstored-enable"):
+        """Expects a failure that describes the daemons and changes no file, and returns its output."""
+        before = self.snapshot()
+        output = self.run_script(*arguments, name=name, status=1)
+        self.assertIn(reason, output)
+        self.assertIn(f"\n{name}: {daemons}\n", output)
+        self.assertEqual(self.snapshot(), before)
+        return output
+
+
+class DebianHost(Host):
+    """A host with dpkg and systemd, on which each test installs Xen."""
+
+    ALL_C = "C xenstored is running, and C xenstored will start at boot"
+    ALL_OURS = "vxenstored is running, and vxenstored will start at boot"
+    XENCOMMONS = "etc/default/xencommons"
+
+    def setUp(self):
+        super().setUp()
+        self.write("diversions", "")
+        self.program("bin/dpkg-divert", """for path; do :; done
+            case $* in
+              --list*) sed 's/.*/diversion of & to &.distrib by vxenstored/' diversions ;;
+              *--add*) [ ! -e conflict ] || exit 2
+                case $* in *--test*) ;; *) grep -qx "$path" diversions || echo "$path" >>diversions ;; esac ;;
+              *--remove*) sed -i "\\|^$path$|d" diversions; [ ! -e "$path.distrib" ] || mv "$path.distrib" "$path" ;;
+            esac""")
+        self.write("run/systemd/system/.keep", "")
+        self.program("bin/systemctl", """case $* in
+              --version) echo systemd 252 ;;
+              *is-enabled*) [ ! -e masked ] || echo masked; [ -e enabled ] ;;
+              *is-active*) [ -e active ] ;;
+              *disable*) rm enabled ;;
+              *enable*) : >enabled ;;
+              start*) [ ! -e broken-unit ] && : >active ;;
+            esac""")
+        self.program("bin/sleep")
+
+    def install_package(self, version="4.20"):
+        self.program("etc/init.d/xen")
+        self.write("etc/rc2.d/S01xen", "")
+        self.write("etc/default/xen", "XENSTORED_ARGS=--from-debian\n")
+        for name in "xenstored", "oxenstored":
+            self.program(f"usr/lib/xen-{version}/bin/{name}")
+        self.install_clients("bin")
+
+    def install_source(self, prefix="usr/local", settings=XENCOMMONS, default="xenstored"):
+        self.write(settings, "XENSTORED_ARGS=--from-source\n")
+        self.program("etc/xen/scripts/launch-xenstore",
+                     f"XENSTORED={self.root}/{prefix}/sbin/{default}\ntest -f /{settings} && . /{settings}")
+        self.write("etc/xen/scripts/hotplugpath.sh",
+                   f'sbindir="{self.root}/{prefix}/sbin"\nbindir="{self.root}/{prefix}/bin"\n')
+        for name in "xenstored", "oxenstored":
+            self.program(f"{prefix}/sbin/{name}")
+        self.install_clients("bin" if prefix == "usr" else f"{prefix}/bin")
+        self.start(f"{prefix}/sbin/{default}")
+
+    def check_round_trip(self, stock, launch):
+        """Enables and disables vxenstored. The unit must start it in between, with these arguments."""
+        before = self.snapshot("etc"), self.snapshot("usr")
+        self.run_script("--check", name="launch", status=1)
+        for _ in range(2):
+            self.assertIn("vxenstored is running and will start at boot", self.run_script())
+        self.assert_running("usr/sbin/vxenstored")
+        self.assertTrue((self.root / "enabled").exists())
+        self.run_script("--check", name="launch")
+        self.assertEqual(self.run_script(name="launch"), f"--no-fork {launch}\n")
+        self.run_script(name=DISABLE)
+        self.assert_running(stock)
+        self.run_script("--check", name="launch", status=1)
+        self.assertFalse((self.root / "enabled").exists())
+        for old, new in zip(before, (self.snapshot("etc"), self.snapshot("usr"))):
+            self.assertEqual(*({path: text for path, text in files.items() if text} for files in (old, new)))
+
+    def check_source_build(self, prefix="usr/local"):
+        self.check_round_trip(f"{prefix}/sbin/xenstored", "--from-source --pid-file /run/xen/xenstored.pid")
+
+    def check_package(self):
+        self.start("usr/lib/xen-4.20/bin/oxenstored")
+        self.check_round_trip("usr/lib/xen-4.20/bin/xenstored", "--from-debian --pid-file /run/xenstore.pid")
+
+    def test_package(self):
+        self.install_package()
+        self.check_package()
+
+    def test_package_with_leftovers_of_a_source_build(self):
+        self.install_source()
+        self.install_package()
+        self.check_package()
+
+    def test_source_build_with_the_default_prefix(self):
+        self.install_source(default="oxenstored")
+        self.check_source_build()
+
+    def test_source_build_in_usr(self):
+        self.install_source("usr", SETTINGS)
+        self.check_source_build("usr")
+
+    def test_source_build_with_another_prefix_and_a_stale_settings_file(self):
+        self.write(SETTINGS, "XENSTORED_ARGS=--stale\n")
+        self.install_source("opt/xen", default="oxenstored")
+        self.check_source_build("opt/xen")
+
+    def test_source_build_after_the_package_was_removed(self):
+        self.install_package()
+        (self.root / "etc/init.d/xen").chmod(0o644)
+        self.install_source()
+        self.check_source_build()
+
+    def test_source_build_beside_a_package_of_another_version(self):
+        self.install_package("4.17")
+        self.program("bin/xenstore-control", "exit 127")
+        self.program("usr/lib/xen-common/bin/xen-utils-wrapper")
+        (self.root / "usr/sbin/xenstored").symlink_to("../lib/xen-common/bin/xen-utils-wrapper")
+        self.install_source()
+        self.check_source_build()
+
+    def test_source_build_beside_a_disabled_package(self):
+        self.install_package()
+        (self.root / "etc/rc2.d/S01xen").rename(self.root / "etc/rc2.d/K01xen")
+        self.install_source()
+        self.check_source_build()
+
+    def test_source_build_without_systemd_and_with_empty_settings(self):
+        shutil.rmtree(self.root / "run/systemd")
+        self.install_source()
+        self.write(self.XENCOMMONS, "")
+        self.run_script()
+        self.assertIn(f"\nXENSTORED={self.root}/usr/sbin/vxenstored\n", self.read(self.XENCOMMONS))
+        self.assertFalse((self.root / "enabled").exists())
+
+    def test_source_build_that_is_switched_but_not_configured(self):
+        self.install_source()
+        self.start("usr/sbin/vxenstored")
+        self.check_source_build()
+
+    def test_disable_also_restores_the_launcher_of_another_xen(self):
+        self.install_package("4.17")
+        self.run_script("--next-boot")
+        self.assertTrue((self.root / "usr/lib/xen-4.17/bin/oxenstored").is_symlink())
+        self.install_source()
+        self.run_script(name=DISABLE)
+        self.assertEqual(self.read("diversions"), "")
+        self.assertEqual(self.read("usr/lib/xen-4.17/bin/oxenstored"), "#!/bin/sh\n\n")
+
+    def test_copies_quotas_only_if_the_source_build_starts_oxenstored(self):
+        self.write("etc/xen/oxenstored.conf", "quota-maxentity = 8192\n")
+        for default in "xenstored", "oxenstored":
+            self.install_source(default=default)
+            self.assertEqual("quota.nodes = 8192" in self.run_script(), default == "oxenstored")
+
+    def test_switches_after_next_boot_has_replaced_oxenstored(self):
+        self.install_package()
+        self.start("usr/lib/xen-4.20/bin/oxenstored")
+        self.run_script("--next-boot")
+        self.run_script()
+        self.assert_running("usr/sbin/vxenstored")
+
+    def test_returns_to_the_binary_of_the_replaced_process(self):
+        self.install_source()
+        self.program("home/xenstored")
+        self.write("run/xen/xenstored.pid", "77\n")
+        (self.root / "proc/77").mkdir()
+        (self.root / "proc/77/exe").symlink_to(f"{self.root}/home/xenstored (deleted)")
+        self.program("swap", 'readlink /run/xenstored/previous-daemon >link; echo "$1" >running')
+        self.run_script()
+        self.assertEqual(self.read("link"), f"{self.root}/home/xenstored\n")
+        (self.root / "proc/77/exe").unlink()
+        self.run_script(name=DISABLE)
+        self.assert_running("home/xenstored")
+
+    def test_records_the_c_xenstored_of_the_running_version(self):
+        self.install_package()
+        self.install_package("4.21")
+        self.start("usr/lib/xen-4.20/bin/xenstored")
+        self.run_script()
+        self.assertIn("xen-4.20", os.readlink(self.root / "run/xenstored/previous-daemon"))
+
+    def test_reports_why_c_xenstored_has_resumed(self):
+        self.install_source()
+        self.program("swap", "printf 'no space\\nfor the journal\\n' >/run/xenstored/takeover-error")
+        self.assertIn(f"no space\nfor the journal\nvxenstored-enable: {self.ALL_C}\n", self.run_script(status=1))
+        self.assertFalse((self.root / "run/xenstored/takeover-error").exists())
+
+    def test_reports_a_blocking_transaction_rather_than_an_old_failure(self):
+        self.install_source()
+        self.write("run/xenstored/takeover-error", "no space\n")
+        self.program("swap", "printf 'Domains with long running transactions:\\nDomain 3: 60 s\\n' >&2; exit 3")
+        output = self.run_script(status=1)
+        self.assertIn(f"Domain 3: 60 s\nvxenstored-enable: {self.ALL_C}\n", output)
+        self.assertNotIn("no space", output)
+
+    def test_reports_the_daemons_after_a_late_failure(self):
+        self.install_source()
+        self.write("broken-unit", "")
+        self.assertIn(self.ALL_OURS, self.run_script(status=1))
+        self.program("swap", "exit 3")
+        self.assertIn(self.ALL_OURS, self.run_script(status=1))
+        self.program("swap", "rm running")
+        self.assertIn("no daemon is responding, and vxenstored will start at boot", self.run_script(status=1))
+
+    def test_refuses_without_xen(self):
+        daemons = "no daemon is responding, and "
+        self.expect_refusal("found neither",
+                            daemons + "the default daemon of the host's boot scripts, if any, will start at boot")
+        self.program("etc/init.d/xen")
+        self.expect_refusal("Xen is not installed",
+                            daemons + "/usr/lib/xen-4.20/bin/xenstored is selected to start at boot, but is missing")
+
+    def test_refuses_what_it_cannot_configure(self):
+        self.install_source()
+        self.write("etc/qubes-release", "")
+        for obstacle, reason in {
+            "etc/vxenstored": "cannot write /etc/vxenstored/",
+            "etc/systemd/system/oxenstored.service.d": "cannot write /etc/systemd/system/oxenstored",
+            "etc/systemd/system/multi-user.target.wants": "cannot write /etc/systemd/system/multi-user",
+            "run/xenstored": "cannot write /run/xenstored/previous-daemon",
+            "masked": "is masked",
+        }.items():
+            path = self.write(obstacle, "")
+            self.expect_refusal(reason, self.ALL_C)
+            path.unlink()
+        self.program("usr/sbin/vxenstored", "echo unknown key >&2; false")
+        self.expect_refusal("unknown key", self.ALL_C)
+
+    def test_refuses_what_it_cannot_divert(self):
+        self.install_package()
+        self.start("usr/lib/xen-4.20/bin/xenstored")
+        self.write("conflict", "")
+        self.expect_refusal("cannot divert", "C xenstored is running, and oxenstored will start at boot")
+        self.program("usr/local/sbin/oxenstored")
+        self.write("etc/default/xen", f"XENSTORED={self.root}/usr/local/sbin/oxenstored\n")
+        self.expect_refusal("selects a different daemon", "C xenstored is running, and oxenstored will start at boot")
+
+    def test_refuses_without_a_way_back(self):
+        self.install_source(default="oxenstored")
+        (self.root / "usr/local/sbin/xenstored").unlink()
+        self.start("usr/local/sbin/xenstored")
+        self.expect_refusal("its binary is missing", "C xenstored is running, and oxenstored will start at boot")
+        self.start("gone/oxenstored")
+        self.expect_refusal("/gone/oxenstored is missing", "oxenstored is running, and oxenstored will start at boot")
+        self.start("usr/local/sbin/oxenstored")
+        self.run_script()
+        self.expect_refusal("it is not installed", self.ALL_OURS, name=DISABLE)
+
+    def test_disable_refuses_what_it_cannot_restore(self):
+        self.install_source()
+        self.run_script()
+        drop_in = self.root / "etc/systemd/system/oxenstored.service.d/vxenstored.conf"
+        drop_in.unlink()
+        drop_in.mkdir()
+        self.expect_refusal("cannot write", self.ALL_OURS, name=DISABLE)
+
+    def test_refuses_a_daemon_that_it_cannot_query(self):
+        self.install_source()
+        self.run_script()
+        with socket.socket(socket.AF_UNIX) as listener:
+            listener.bind(f"{self.root}/run/xenstored/socket")
+        for client, status, running in (("control", 127, "cannot determine which daemon is running"),
+                                        ("read", 127, "cannot determine which daemon is running"),
+                                        ("read", 1, "no daemon is responding")):
+            self.program(f"usr/local/bin/xenstore-{client}", f"exit {status}")
+            for name in "vxenstored-enable", DISABLE:
+                self.expect_refusal("--next-boot", f"{running}, and vxenstored will start at boot", name=name)
+        self.run_script("--next-boot", name=DISABLE)
+
+
+class XapiHost(Host):
+    shell = [shutil.which(os.environ.get("VXS_BASH", "bash")), "--posix"]
+
+    def setUp(self):
+        super().setUp()
+        self.write("etc/xensource-inventory", "")
+        self.write("etc/xen/oxenstored.conf", "quota-maxentity = 8192\n")
+        self.program("xapi/oxenstored", "# DIRECTORY_PART")
+        self.program("xen/oxenstored")
+        self.install_clients("bin")
+
+    def boot(self, origin):
+        self.start(f"{origin}/oxenstored")
+        self.write(SETTINGS, f'XENSTORED="{self.root}/{origin}/oxenstored"\n')
 
     def test_matches_the_replaced_daemon_also_when_run_again(self):
         for origin in "xen", "xapi":
@@ -73,62 +370,47 @@ class XapiHost(unittest.TestCase):
             settings = self.read(SETTINGS)
             for arguments in ["--next-boot"], [], []:
                 self.run_script(*arguments)
+                if origin == "xapi":
+                    self.start("usr/sbin/vxenstored")  # a reboot
                 self.assertEqual("large-directory-replies" in self.read(DROP_IN), origin == "xen")
                 self.assertIn("quota.nodes = 8192", self.read(DROP_IN))
-            self.run_script("--next-boot", name="vxenstored-disable")
+            self.run_script("--next-boot", name=DISABLE)
             self.assertEqual(self.read(SETTINGS), settings)
 
     def test_removes_a_setting_that_is_no_longer_needed(self):
         (self.root / "xapi/oxenstored").rename(self.root / "usr/sbin/oxenstored")
-        self.write("running", "")
+        self.start("usr/sbin/vxenstored")
         self.write(SETTINGS, f"XENSTORED={self.root}/usr/sbin/vxenstored\n")
         drop_in = self.write(DROP_IN, "large-directory-replies = true  # required by xapi\n")
         self.run_script()
         self.assertFalse(drop_in.exists())
 
-    def test_warns_only_before_a_takeover_from_xapis_daemon(self):
-        self.boot("xen")
-        self.assertNotIn(WARNING, self.run_script())
+    def test_refuses_to_replace_xapis_daemon(self):
         self.boot("xapi")
-        self.assertNotIn(WARNING, self.run_script("--next-boot"))
-        self.assertRegex(self.run_script(), f"{WARNING}.*\n.*--next-boot")
-        self.assertNotIn(WARNING, self.run_script())
-
-    def test_asks_on_a_terminal(self):
-        self.boot("xapi")
-        keyboard, terminal = pty.openpty()
-        self.addCleanup(os.close, keyboard)
-        self.addCleanup(os.close, terminal)
-        os.write(keyboard, b"\ny\n")
-        self.run_script(terminal=terminal, status=1)
-        self.assertIn("oxenstored", self.read("running"))
-        self.assertFalse((self.root / DROP_IN).exists())
-        self.assertIn("vxenstored is running", self.run_script(terminal=terminal))
+        output = self.expect_refusal("xapi's own oxenstored",
+                                     "oxenstored is running, and oxenstored will start at boot")
+        self.assertIn("hint: run 'vxenstored-enable --next-boot'", output)
+        self.run_script("--next-boot")
+        self.expect_refusal("xapi's own oxenstored", "oxenstored is running, and vxenstored will start at boot")
 
     def test_reports_that_no_daemon_remains(self):
-        self.boot("xapi")
-        self.write("fail-late", "")
-        self.assertIn("no daemon is responding", self.run_script(status=1))
+        self.boot("xen")
+        self.program("swap", "rm running; false")
+        self.assertRegex(self.run_script(status=1), "no daemon is responding, and oxenstored will .*\n.*vxs status")
 
     def prepare_rollback(self, live_update):
         """Enables vxenstored. The next live update runs the given shell commands."""
         self.boot("xen")
         self.run_script()
-        self.write("sys/hypervisor/version/major", "4\n")
-        self.write("sys/hypervisor/version/minor", "17\n")
         (self.root / DUMP).parent.mkdir(parents=True)
-        for path, text in {
-            "usr/sbin/xenstored": "",
-            "bin/xenstore-exists": "false",
-            "bin/vxs": f"echo vxs import --replace {DUMP}",
-            "bin/xenstore-control": re.sub(r"(?<=live-update\) ).*(?= ;;)", live_update,
-                                           self.read("bin/xenstore-control")),
-        }.items():
-            self.write(path, f"#!/bin/sh\n{text}\n").chmod(0o755)
+        self.program("usr/sbin/xenstored")
+        self.program("bin/xenstore-exists", "false")
+        self.program("bin/vxs", f"echo vxs import --replace {DUMP}")
+        self.program("swap", live_update)
 
     def expect_failed_rollback(self, message):
         settings = self.read(SETTINGS)
-        self.assertIn(message, self.run_script(name="vxenstored-disable", status=1))
+        self.assertIn(message, self.run_script(name=DISABLE, status=1))
         self.assertEqual(self.read(SETTINGS), settings)
 
     def test_rollback_detects_that_c_xenstored_has_exited(self):
@@ -144,16 +426,16 @@ class XapiHost(unittest.TestCase):
         self.expect_failed_rollback("has left the store")
 
     def test_rollback_discards_only_the_transactions_of_guests(self):
-        self.prepare_rollback('if [ "$2" = -F ]; then echo C >running; else cat refusal; false; fi')
+        self.prepare_rollback('if [ "$1" = -F ]; then echo C >running; else cat refusal; false; fi')
         refusal = "Domains with long running transactions:\nDomain 10: 60 s"
         self.write("refusal", refusal + "\nDomain 0: 60 s")
         self.expect_failed_rollback("nothing was changed")
         self.write("refusal", refusal)
-        self.assertIn("Domain 10", self.run_script(name="vxenstored-disable"))
+        self.assertIn("Domain 10", self.run_script(name=DISABLE))
 
     def test_rollback_discards_overlapping_transactions(self):
-        self.prepare_rollback('if [ "$2" = -F ]; then echo C >running; else echo Overlapping transactions; false; fi')
-        self.assertIn("discarding", self.run_script(name="vxenstored-disable"))
+        self.prepare_rollback('if [ "$1" = -F ]; then echo C >running; else echo Overlapping transactions; false; fi')
+        self.assertIn("discarding", self.run_script(name=DISABLE))
 
 
 if __name__ == "__main__":

@@ -1,12 +1,12 @@
 # On a host with Xen's own xenstored.service, such as Fedora, the unit owns the daemon after a boot
 # after: install
-# Imitate such a host: no dpkg-divert, no Debian init script, and two Type=notify units whose
-# launcher exits at once if the pid file exists.
+# Imitate such a host: Debian's init script is only a leftover, and there are two Type=notify units
+# whose launcher exits at once if the pid file exists.
 # shellcheck shell=bash
 xl destroy keep
 systemctl reset-failed
 systemctl --quiet mask xen xendomains
-rm /etc/init.d/xen /usr/bin/dpkg-divert
+chmod -x /etc/init.d/xen
 mkdir /etc/sysconfig
 cat >/usr/local/sbin/launch-xenstore <<'END'
 #!/bin/sh
