@@ -25,8 +25,9 @@ FIXTURES = {
     "run_vxs": r"""(?i:build) / "tools/vxs"|subprocess\.\w+\(\s*\[(VXS|"vxs")""",
     "wait_until": r"def wait_until\(|Delay: the polling interval",
 }
-# These files act on machines that have their own namespaces, or start the daemon by a hot swap.
+# These files act on stubs or on machines that have their own namespaces, or start the daemon by a hot swap.
 OWN_FIXTURES = {
+    "integration/tools/packaging/enable_test.py": {"Daemon"},
     "integration/tools/vxs/unrecorded_start_test.py": {"Daemon"},
     "system/etcd/fake_system.py": {"wait_until"},
     "system/etcd/machines.py": {"Daemon", "wait_until"},
