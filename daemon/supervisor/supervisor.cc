@@ -311,7 +311,7 @@ void Supervisor::handle(Message& message) {
 
 void Supervisor::handle_ready(std::uint64_t capacity) {
   ready_since_ = Clock::now();
-  takeover_deadline_.reset();
+  if (std::exchange(takeover_deadline_, std::nullopt)) (void)save_crashes();
   limit_check_interval_ = kMinLimitCheckInterval;
   limit_check_at_ = std::min(limit_check_at_, *ready_since_ + kMinLimitCheckInterval);
   acceptor_.set_capacity(capacity);
@@ -460,6 +460,8 @@ void Supervisor::record_crash(std::string_view cause) {
 }
 
 Result<void> Supervisor::save_crashes() {
+  // If the stock daemon resumes, the host has had a failed takeover rather than crashes.
+  if (takeover_deadline_) return {};
   for (; !unsaved_crashes_.empty() && !marked_socket_.empty(); unsaved_crashes_.pop_front()) {
     const std::string path = process::crash_record_path(marked_socket_);
     const auto& [time_us, cause] = unsaved_crashes_.front();

@@ -13,6 +13,7 @@
 #include <set>
 #include <system_error>
 #include <utility>
+#include <variant>
 
 #include "daemon/logging/log.hh"
 #include "daemon/logging/spdlog.hh"
@@ -24,10 +25,13 @@
 #include "daemon/xen/xen_hypervisor.hh"
 #include "protocol/ring_page.hh"
 #include "store/base/c_strings.hh"
+#include "store/base/error_text.hh"
 #include "store/base/read_text.hh"
 #include "store/base/replace_file.hh"
 #include "store/base/subprocess.hh"
 #include "store/base/text.hh"
+#include "store/migration/stream/stream_reader.hh"
+#include "store/migration/stream/stream_writer.hh"
 
 namespace vxs::swap {
 namespace {
@@ -77,6 +81,48 @@ bool accepts_arguments(std::vector<std::string> command) {
          read_to_end(output->read_end.get()).value_or("").starts_with("Usage:");
 }
 
+/// C xenstored exits while it loads a node whose owner has not been introduced, as during the
+/// creation or the incoming migration of a VM. This gives such nodes to the owner of the root. It
+/// overwrites their records in place, because the file system may be full.
+void reassign_unloadable_nodes() {
+  namespace stream = store::migration::stream;
+  const Descriptor file(::open(stream_path().c_str(), O_RDWR | O_CLOEXEC));
+  const std::string bytes = read_to_end(file.get()).value_or("");
+  auto reader = stream::StreamReader::open(bytes);
+  if (!reader) return;
+  std::set<DomId> introduced;  // Their records precede those of the nodes.
+  std::set<DomId> reassigned;
+  std::optional<DomId> root_owner;
+  for (auto record = reader->next(); record && !std::holds_alternative<stream::End>(*record);
+       record = reader->next()) {
+    if (const auto* connection = std::get_if<stream::Connection>(&*record)) {
+      if (const auto* ring = std::get_if<stream::RingSpec>(&connection->spec))
+        introduced.insert(ring->domid);
+    }
+    auto* const node = std::get_if<stream::Node>(&*record);
+    if (node == nullptr || node->connection != 0) continue;
+    const DomId owner = node->perms.front().domid;
+    if (node->path == "/") root_owner = owner;
+    if (!root_owner || owner == *root_owner || introduced.contains(owner)) continue;
+    if (reassigned.insert(owner).second) {
+      spdlog::warn(hinted(
+          fmt::format("live update: giving the nodes of dom{} to dom{}, because C xenstored cannot "
+                      "load those of a domain that has not been introduced",
+                      owner, *root_owner),
+          "destroy that domain and create it again"));
+    }
+    std::vector<stream::NodePerm> perms(node->perms.begin(), node->perms.end());
+    perms.front().domid = *root_owner;
+    node->perms = perms;
+    std::string encoded;
+    stream::StreamWriter writer(encoded, reader->version());
+    if (!writer.put(*node)) continue;
+    encoded.erase(0, stream::kStreamHeaderBytes);
+    (void)!::pwrite(file.get(), encoded.data(), encoded.size(),
+                    static_cast<off_t>(reader->offset()));
+  }
+}
+
 }  // namespace
 
 std::optional<Predecessor> Predecessor::detect(const std::vector<std::string>& arguments) {
@@ -92,6 +138,9 @@ std::optional<Predecessor> Predecessor::detect(const std::vector<std::string>& a
   if (std::ranges::none_of(inherited, [](int fd) { return check_socket(fd, true).has_value(); }))
     return std::nullopt;
 
+  // The stock daemons survive these signals, which logrotate and administrators send. They stay
+  // ignored across the exec in resume(), and a signalfd still receives them while they are blocked.
+  for (const int number : {SIGHUP, SIGUSR1, SIGUSR2}) ::signal(number, SIG_IGN);
   for (char** entry = environ; *entry != nullptr; ++entry) found.environment_.emplace_back(*entry);
   for (const int number : inherited) {
     Descriptor fd(number);
@@ -176,7 +225,7 @@ Error Predecessor::resume(const std::string& reason, const config::Config& confi
     for (const auto& [option, value] : {std::pair(SO_PEEK_OFF, -1), std::pair(SO_PASSCRED, 0)})
       (void)::setsockopt(fd.get(), SOL_SOCKET, option, &value, sizeof value);
   }
-  if (oxenstored_) report_failure_to_requester(reason);
+  oxenstored_ ? report_failure_to_requester(reason) : reassign_unloadable_nodes();
 
   logging::stop();
   sigset_t no_signals;

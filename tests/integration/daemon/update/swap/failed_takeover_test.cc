@@ -1,12 +1,15 @@
 // Tests that a takeover that fails, however late, gives the host back to the stock daemon.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <sys/stat.h>
 
 #include <csignal>
 #include <filesystem>
 #include <fstream>
 #include <string>
+#include <thread>
 
+#include "daemon/process/crash_record.hh"
 #include "daemon/server/common/peer.hh"
 #include "tests/integration/daemon/update/swap/crash_points_fixture.hh"
 #include "tests/support/contents.hh"
@@ -92,6 +95,46 @@ TEST_F(FailedTakeover, H7_DaemonFailsAtEveryStart) {
   std::filesystem::remove(dir() + "/fault");
   swap_to(vxenstored_binary());
   EXPECT_EQ(read(*guest_, "round"), value_);
+}
+
+TEST_F(FailedTakeover, H7_CrashesAreReportedOnlyIfTheTakeoverSucceeds) {
+  const std::string record = process::crash_record_path(host().socket_path());
+  attempt(failing_vxenstored(host(), LateFault::kException));
+  EXPECT_FALSE(std::filesystem::exists(record));
+
+  const std::size_t earlier_output = output().size();
+  WireClient requester = client();
+  request_update(requester, failing_vxenstored(host(), LateFault::kHang));
+  ASSERT_TRUE(wait_for_log(dir() + "/fault", earlier_output));
+  std::filesystem::remove(dir() + "/fault");
+  ASSERT_EQ(::kill(daemon_pid(), SIGKILL), 0);
+  WireClient late = client();
+  ASSERT_EQ(read(late, "/"), "");
+  ASSERT_EQ(program(), vxenstored_exe());
+  EXPECT_THAT(support::contents(record), HasSubstr("SIGKILL"));
+}
+
+TEST_F(FailedTakeover, H7_SurvivesLogRotationBeforeTheSupervisorRuns) {
+  const std::string pipe = dir() + "/pipe";
+  ASSERT_EQ(::mkfifo(pipe.c_str(), 0600), 0);
+  std::jthread logrotate([&] {
+    // This waits until vxenstored reads its configuration, and holds it there.
+    const std::ofstream writer(pipe);
+    for (const int signal : {SIGHUP, SIGUSR1}) EXPECT_EQ(::kill(pid(), signal), 0);
+  });
+  EXPECT_THAT(attempt(vxenstored_binary(), "-N --config " + pipe), HasSubstr("it is a pipe"));
+}
+
+TEST_F(FailedTakeover, H7_WhileAVmIsBeingCreated) {
+  machine().create_domain(9);
+  const std::string node = "/local/domain/9/data";
+  ASSERT_EQ(write(*writer_, node, "nine"), "");
+  ASSERT_EQ(writer_->call(support::kSetPerms, zstrings({node, "n9", "r3"})).error(), "");
+  ASSERT_EQ(write(*writer_, node + "/child", "inherits the owner"), "");
+  attempt(vxenstored_binary(), "-N --no-such-option");
+  EXPECT_EQ(read(*guest_, node), "nine");
+  EXPECT_EQ(read(*writer_, node + "/child"), "inherits the owner");
+  EXPECT_EQ(writer_->call(support::kGetPerms, zstrings({node})).payload, zstrings({"n0", "r3"}));
 }
 
 TEST_F(FailedTakeover, H7_DaemonHangs) {
