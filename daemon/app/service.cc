@@ -144,7 +144,10 @@ void Service::record_start() {
 void Service::start() {
   transports_->start();
   if (!std::exchange(is_taking_over_, false)) return;
-  if (rings_) rings_->set_owns_ports(true);
+  if (rings_) {
+    rings_->set_owns_ports(true);
+    server_->remover().drop_unclaimed_channels();
+  }
   transports_->flush();
 }
 

@@ -48,7 +48,10 @@ class RingServer final : public Rings {
   ~RingServer() override;
   /// The ports are only borrowed while a takeover can be undone, because the previous daemon's
   /// state refers to them by number.
-  void set_owns_ports(bool owns_ports) noexcept { owns_ports_ = owns_ports; }
+  void set_owns_ports(bool owns_ports) {
+    owns_ports_ = owns_ports;
+    hypervisor_.hold_unclaimed(!owns_ports);
+  }
 
   /// The sessions and the results of recovery. All must outlive the RingServer.
   struct RecoveryContext {

@@ -101,6 +101,10 @@ class Hypervisor {
   /// Unbinds the inherited channels that have not been claimed, except those to the domains in
   /// `keep`.
   virtual void drop_unclaimed(const std::set<DomId>& /*keep*/ = {}) {}
+  /// While set, drop_unclaimed() does nothing, because the previous daemon may yet resume. If a
+  /// port were freed, that daemon would later unbind it after its number had gone to another
+  /// domain.
+  virtual void hold_unclaimed(bool /*is_held*/) {}
 
   // --- pages -------------------------------------------------------------------
   /// Maps the domain's ring page through grant reference 1 (A22).

@@ -222,6 +222,7 @@ InheritedChannel XenHypervisor::inherited_channel(DomId domid) {
 }
 
 void XenHypervisor::drop_unclaimed(const std::set<DomId>& keep) {
+  if (is_unclaimed_held_) return;
   std::erase_if(unclaimed_, [&](const auto& entry) {
     // For the domains in `keep`, forget the ports that belong to other processes. Such a port may
     // be closed and its number reused for one of the daemon's channels, which would then appear to

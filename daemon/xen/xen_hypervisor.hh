@@ -53,6 +53,7 @@ class XenHypervisor final : public Hypervisor {
   [[nodiscard]] bool is_connected(Port local) override;
   [[nodiscard]] InheritedChannel inherited_channel(DomId domid) override;
   void drop_unclaimed(const std::set<DomId>& keep = {}) override;
+  void hold_unclaimed(bool is_held) override { is_unclaimed_held_ = is_held; }
 
   /// The page shares ownership of the grant-table handle, so it may outlive this object.
   [[nodiscard]] HypervisorResult<std::unique_ptr<RingPage>> map_ring(DomId domid) override;
@@ -96,6 +97,7 @@ class XenHypervisor final : public Hypervisor {
   /// The local domain's event channels that have not been claimed yet, keyed by remote domid. Some
   /// of them belong to the kernel or to other processes.
   std::multimap<DomId, EventChannel> unclaimed_;
+  bool is_unclaimed_held_ = false;
 };
 
 }  // namespace vxs::daemon

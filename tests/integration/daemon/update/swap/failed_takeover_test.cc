@@ -154,6 +154,18 @@ TEST_F(FailedTakeover, H7_ClientThatConnectsMeanwhileIsServed) {
   EXPECT_EQ(program(), stock_binary());
 }
 
+TEST_F(FailedTakeover, H7_KeepsThePortOfAGuestThatReopenedItsChannel) {
+  FakeGuest hostile = guest(7);
+  ASSERT_EQ(write(hostile, "x", "1"), "");
+  auto& xen = machine().machine();
+  const auto local_port = xen.port_status(7, hostile.port())->remote_port;
+  ASSERT_TRUE(xen.close_port(7, hostile.port()));
+  ASSERT_EQ(xen.alloc_store_port(7).value_or(0), hostile.port());
+  attempt(failing_vxenstored(host(), LateFault::kException));
+  // C xenstored unbinds this number when dom7 ends, so it must not have gone to another guest.
+  EXPECT_EQ(xen.port_status(0, local_port)->remote_domid, 7U);
+}
+
 TEST_F(FailedTakeover, H7_LaterStartDoesNotServeTheStaleState) {
   attempt(failing_vxenstored(host(), LateFault::kException));
   kill_and_wait(pid());
