@@ -606,12 +606,15 @@ std::vector<store::migration::LiveConnection> RingServer::hand_over(std::uint32_
     if (ring->connection == nullptr) continue;
     ring->page().set_features(ring->page().features() & features);
     const SessionSlot& slot = ring->session->slot();
+    const std::string_view output = ring->connection->outbox.sendable();
+    // A ring that was disabled in the middle of a reply has discarded the rest.
+    const std::size_t partial = std::min(ring->frame_remaining(), output.size());
     live.push_back({.id = ring->connection->id(),
                     .ring = domid,
                     .local_port = ring->port.value_or(0),
                     .input = std::string(slot.input(slot.progress().in_begin)),
-                    .output = std::string(ring->connection->outbox.sendable()),
-                    .partial = static_cast<std::uint16_t>(ring->frame_remaining())});
+                    .output = std::string(output),
+                    .partial = static_cast<std::uint16_t>(partial)});
   }
   unmask_ports();
   if (virq_) hypervisor_.unbind(*std::exchange(virq_, std::nullopt));

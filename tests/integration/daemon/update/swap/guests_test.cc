@@ -364,6 +364,20 @@ TEST_F(UnintroducedGuest, Bug_H7_BlocksHandoverWhileItOwnsNodes) {
   EXPECT_EQ(read(dom0, "/read"), "1");
 }
 
+class DisabledRing : public SwapFixture {};
+TEST_F(DisabledRing, Bug_H7_PartlySentReplyDoesNotPreventHandover) {
+  swap_to_vxenstored();
+  FakeGuest dom3 = guest(3);
+  ASSERT_EQ(write(dom3, "x", std::string(1900, 'v')), "");
+  const std::uint32_t start = dom3.page().get(support::GuestPage::kRspProd);
+  dom3.send({.type = support::kRead, .req_id = 1, .tx_id = 0, .payload = zstrings({"x"})});
+  ASSERT_TRUE(dom3.wait_for_field(support::GuestPage::kRspProd, start + support::kRingSize));
+  dom3.page().set(support::GuestPage::kRspCons, start + 4 * support::kRingSize);
+  dom3.notify();
+  ASSERT_TRUE(wait_for_log("ring disabled"));
+  swap_to_stock();
+}
+
 class StubDomains : public SwapFixture {};
 TEST_F(StubDomains, H9_KeepTargetsWithHigherDomidsInAHandover) {
   swap_to_vxenstored();
