@@ -191,7 +191,8 @@ Result<store::migration::ExportResult> write_stream(const HandoverState& state, 
                                               .store_domid = state.config.store_domid,
                                               .offered_features = daemon::kOfferedFeatures,
                                               .known_features = state.features,
-                                              .watch_depths = false}));
+                                              .watch_depths = false,
+                                              .path_max = state.path_max}));
   VXS_TRY(file.truncate(0));
   if (auto written = file.write_at(0, exported.stream); !written) {
     (void)file.truncate(0);  // The file system is probably full.

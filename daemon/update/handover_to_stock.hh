@@ -73,6 +73,7 @@ struct HandoverState {
   store::migration::stream::Version version = store::migration::stream::Version::k1;
   /// Ring features that C xenstored supports. Ring pages advertise no others.
   std::uint32_t features = 0;
+  std::size_t path_max = protocol::kGuestPathLimit;  ///< as on C xenstored's command line
 };
 
 /// Replaces the contents of `file` with the state stream. Fails on an I/O error or if a

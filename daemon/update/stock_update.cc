@@ -194,6 +194,8 @@ Result<void> StockUpdate::write_handover(const std::map<std::string, int>& fd_nu
       .version = request_->version == 2U ? store::migration::stream::Version::k2
                                          : store::migration::stream::Version::k1,
       .features = features_};
+  if (const std::size_t limit = quotas.global[config::Quota::kPathMax]; limit != 0)
+    state.path_max = std::min(state.path_max, limit);
   if (deps_.hypervisor != nullptr) state.descriptors.event_fd = pass_descriptor(kEventFdName);
   if (deps_.rings != nullptr) state.connections = deps_.rings->hand_over(features_);
   VXS_CRASH_POINT("swap-rings-released");

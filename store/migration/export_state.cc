@@ -106,8 +106,19 @@ class Exporter {
     std::string base;
     protocol::append_domain_path(connection.ring.value_or(options_.store_domid), base);
     base += '/';
+    const bool is_guest =
+        connection.ring.value_or(0) != 0 && connection.ring != options_.store_domid;
     for (const Watch* watch : watches) {
       const std::string path(watch->path());
+      if (is_guest && protocol::guest_path_length(path) > options_.path_max) {
+        out_.losses.push_back({.kind = Loss::Kind::kWatch,
+                               .domid = connection.ring,
+                               .connection = connection.id,
+                               .name = path,
+                               .token = std::string(watch->token()),
+                               .number = options_.path_max});
+        continue;
+      }
       stream::Watch record{.connection = last_id_, .path = path, .token = watch->token()};
       if (watch->relative() && path.starts_with(base)) record.path.remove_prefix(base.size());
       // No path has kUnlimitedDepth components, so a depth at least that large means unlimited.

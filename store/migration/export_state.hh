@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "protocol/path.hh"
 #include "store/base/result.hh"
 #include "store/migration/live_connection.hh"
 #include "store/migration/loss.hh"
@@ -28,6 +29,9 @@ struct ExportOptions {
   /// because 4.22 aborts on a watch with a depth (CVE-2026-79607) and no fixed release is known
   /// yet. If false, watches are exported with unlimited depth.
   bool watch_depths = true;
+  /// The reader's `path-max` quota. A guest's watch on a longer path is not exported, because
+  /// C xenstored 4.20 exits when it loads one.
+  std::size_t path_max = protocol::kGuestPathLimit;
 };
 
 struct ExportResult {

@@ -35,7 +35,8 @@ std::string format_detail(const Loss& loss) {
     case Loss::Kind::kDomain:
       return "feature and quota settings are lost because the domain has no ring and owns no nodes";
     case Loss::Kind::kWatch:
-      return format_watch(loss) + " is lost with its connection";
+      if (loss.number == 0) return format_watch(loss) + " is lost with its connection";
+      return format_watch(loss) + " exceeds the path-max quota (" + number + ")";
   }
   return "";
 }

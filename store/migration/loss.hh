@@ -18,7 +18,7 @@ struct Loss {
     kDomainQuota,  ///< A per-domain quota is written, but older daemons ignore it (version 1).
     kGlobalQuota,  ///< A global quota is written, but older daemons ignore it (version 1).
     kDomain,       ///< The settings of a domain that has no ring and owns no node are lost.
-    kWatch,        ///< A watch is lost because its connection is not exported.
+    kWatch,        ///< A watch is lost with its connection, or exceeds `path-max` (`number`).
   } kind = Kind::kWatchDepth;
   std::optional<DomId> domid{};  ///< Unset for global state, or for a socket with an unknown peer.
   ConnectionId connection = 0;   ///< 0 if not applicable.

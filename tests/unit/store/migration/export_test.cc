@@ -142,6 +142,23 @@ TEST(ExportTest, WatchesOfOmittedConnectionsAreReportedAsLost) {
             "connection 9: the watch on /a\\n (token t) is lost with its connection");
 }
 
+TEST(ExportTest, Bug_GuestWatchesBeyondPathMaxAreReportedAsLost) {
+  State state;
+  for (const DomId domid : {DomId{0}, DomId{5}}) {
+    const ConnectionId id = domid + 1U;
+    add_ring(state, domid, id);
+    for (const char* path : {"/local/domain/5/1234", "/1234"})
+      state.system.connections[id].watches.add({.connection = id, .path = path, .token = "t"});
+  }
+  const auto exported =
+      export_state(state.tree, state.system, rings_from_state(state.system), {.path_max = 4});
+  ASSERT_TRUE(exported);
+  EXPECT_EQ(exported->watches, 3U);
+  ASSERT_EQ(exported->losses.size(), 1U);
+  EXPECT_EQ(describe(exported->losses[0]),
+            "dom5, connection 6: the watch on /1234 (token t) exceeds the path-max quota (4)");
+}
+
 TEST(ExportTest, H10_OversizedValueFailsExport) {
   State state;
   state.add_node("/a", std::string(65536, 'x'), {{.domid = 0}});
