@@ -14,7 +14,7 @@ function(vxs_test_labels variable test tier)
     "fuzz_replay_.*" corpus_handover_test
     "kill_soak_(all|all_on_disk|daemon|guests_load|load|points_ha)"
     collusion_test confinement_old_kernel outage_test restart_leaks session_crash_test swap_soak
-    transport_crash_test transport_integration_test tree_collision_test
+    random_round_trip transport_crash_test transport_integration_test tree_collision_test
     supervisor_integration_test.HungSystemd
     update_integration_test.LibraryUpgrade xenopsd_test
     # The maintenance of the history, and its copies.

@@ -34,3 +34,7 @@ set_target_properties(vxs_fake_machine PROPERTIES CXX_EXTENSIONS ON)
 vxs_test_library(vxs_guest_modes SOURCES guest_modes.cc LINK vxs_test_support)
 
 vxs_test_program(guest-relay SOURCES guest_relay.cc LINK vxs_test_support)
+
+# Python loads this library.
+vxs_preload_library(machine_api machine.cc machine_api.cc machine_ports.cc)
+set_target_properties(machine_api PROPERTIES CXX_EXTENSIONS ON)

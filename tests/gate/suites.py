@@ -40,7 +40,8 @@ SUITES = [
                wanted+=("${!list}")
              done
              install_missing "${wanted[@]}" systemd-container podman runc
-             tools/dev/promtool --download""", needs=()),
+             tools/dev/promtool --download
+             tests/fakexen/with-debian-13 true""", needs=()),
     Suite("build", "platform", 20, BOTH, "Build all programs and tests",
           "configure release -DVXS_STATIC=ON; compile release", needs=("tools",)),
 
@@ -155,6 +156,13 @@ SUITES = [
     Suite("differential", "soak", 4, ONE, "Compare {} random requests with C xenstored, and hot-swap with it",
           """sized size differential_test --gtest_filter='*Vxenstored*'
              part swap_soak --seed $VXS_SEED --swaps $((size / 10000 + 1))""", 100_000),
+    Suite("round-trips", "soak", 15, ONE,
+          "Switch from each stock daemon of Xen 4.17 and 4.20, and back, among hostile guests (rounds: {})",
+          """for release in '' tests/fakexen/with-debian-13; do
+               for kind in c ocaml; do
+                 sized size $release python3 tests/integration/daemon/update/swap/random_round_trip_test.py $kind
+               done
+             done""", 200),
     Suite("transactions", "soak", 2, ONE, "Check {} steps of random transactions, and histories of races",
           """sized size transactions_integration_test --gtest_filter='Oracle.*'
              sized size transactions_test --gtest_filter='Resume*'
@@ -228,5 +236,5 @@ SUITES = [
 
 # About five hours. `ctest` includes the instruction counts.
 GATE = """tools build package pool old-release ctest asan tsan upgrade host-upgrade host units kills
-          crash-points differential transactions hostile storage year simulation replication procedures
-          packages fuzz fuzz-core""".split()
+          crash-points differential round-trips transactions hostile storage year simulation replication
+          procedures packages fuzz fuzz-core""".split()

@@ -10,7 +10,11 @@ TIMEOUT = 60  # seconds; generous, for busy machines
 # xsd_sockmsg_type, in Xen's io/xs_wire.h.
 Type = enum.IntEnum("Type", """CONTROL DIRECTORY READ GET_PERMS WATCH UNWATCH TRANSACTION_START
     TRANSACTION_END INTRODUCE RELEASE GET_DOMAIN_PATH WRITE MKDIR RM SET_PERMS WATCH_EVENT ERROR
-    IS_DOMAIN_INTRODUCED""", start=0)
+    IS_DOMAIN_INTRODUCED RESUME SET_TARGET RESTRICT RESET_WATCHES DIRECTORY_PART""", start=0)
+
+
+def encode(kind, payload, transaction=0):
+    return HEADER.pack(kind, 1, transaction, len(payload)) + payload.encode("latin-1")
 
 
 class WireClient(socket.socket):
@@ -25,13 +29,18 @@ class WireClient(socket.socket):
 
     def call(self, kind, *arguments, transaction=0, check=True):
         """Returns the reply without trailing NULs. Without `check`, it may be the name of an error."""
-        payload = ("\0".join(map(str, arguments)) + ("" if kind == Type.WRITE else "\0")).encode("latin-1")
-        self.sendall(HEADER.pack(kind, 1, transaction, len(payload)) + payload)
-        reply_kind = Type.WATCH_EVENT
-        while reply_kind == Type.WATCH_EVENT:
-            reply_kind, reply = self._read_message()
+        payload = "\0".join(map(str, arguments)) + ("" if kind == Type.WRITE else "\0")
+        self.sendall(encode(kind, payload, transaction))
+        reply_kind, reply = self.read_reply()
+        reply = reply.rstrip("\0")
         assert reply_kind == kind or not check, f"{kind.name} {arguments} failed: {reply}"
         return reply
+
+    def read_reply(self):
+        """Returns the type and the whole payload of the next message that is not a watch event."""
+        while (message := self._read_message())[0] == Type.WATCH_EVENT:
+            pass
+        return message
 
     def take_events(self, at_least=0):
         """Returns the events that have arrived since the last call."""
@@ -43,9 +52,9 @@ class WireClient(socket.socket):
 
     def _read_message(self):
         kind, _, _, size = HEADER.unpack(self._read(HEADER.size))
-        text = self._read(size).decode("latin-1").rstrip("\0")
+        text = self._read(size).decode("latin-1")
         if kind == Type.WATCH_EVENT:
-            self.events.append(tuple(text.split("\0")))
+            self.events.append(tuple(text.rstrip("\0").split("\0")))
         return kind, text
 
     def _read(self, size):

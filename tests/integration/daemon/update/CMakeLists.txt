@@ -41,6 +41,17 @@ vxs_add_test(update_on_future_xen
   ENVIRONMENT FAKEXEN_RELEASE=future
   RUNS fakexen update_dummy vxenstored)
 
+# Hostile guests during switches from and to the installed daemons, and those of Xen 4.20.
+foreach(kind c ocaml)
+  set(script ${CMAKE_CURRENT_SOURCE_DIR}/swap/random_round_trip_test.py)
+  vxs_add_test(random_round_trip.${kind}
+    PYTHON swap/random_round_trip_test.py ${kind}
+    RUNS fakexen machine_api vxenstored)
+  vxs_add_test(random_round_trip.${kind}_debian_13
+    COMMAND ${PROJECT_SOURCE_DIR}/tests/fakexen/with-debian-13 --offline /usr/bin/python3 -B ${script} ${kind}
+    RUNS fakexen machine_api vxenstored)
+endforeach()
+
 # The state directories of released versions stay readable.
 vxs_add_test(released_state
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/releases/run ${PROJECT_BINARY_DIR}
