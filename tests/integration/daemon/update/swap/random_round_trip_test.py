@@ -318,7 +318,9 @@ def main(kind):
                     counts["complete round trips"] += 1
                 assert not re.search(CRASH, host.log()), "vxenstored crashed"
             except BaseException:
-                print(*(f"{line:.300}" for line in host.log().splitlines()[-40:]), sep="\n")
+                # C xenstored does not end its lines.
+                lines = re.sub(r"(?<=.)(?=\d{4}-\d\d-\d\dT)", "\n", host.log()).splitlines()
+                print(*(f"{line:.300}" for line in lines[-40:]), sep="\n")
                 print(f"FAILED with VXS_SEED={seed} VXS_SIZE=1, at the switch to {target}; guests: {host.hostile}")
                 print(f"The daemon's exit status: {host.process.poll()}")
                 raise
