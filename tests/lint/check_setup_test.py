@@ -20,6 +20,7 @@ FAKES = {
     "bin/ctest": "[ ! -e has-grpc ] || echo pool_failover",
     "bin/id": "echo 0",
     "bin/uname": "echo Linux",
+    "tests/fakexen/with-debian-13": "",
     "tools/dev/promtool": "",
     "tools/dev/run-ctest": 'echo "ctest quick=$VXS_QUICK $*"; exit $CTEST_STATUS',
 }

@@ -51,7 +51,9 @@ class WireClient(socket.socket):
         return events
 
     def _read_message(self):
-        kind, _, _, size = HEADER.unpack(self._read(HEADER.size))
+        kind, request, _, size = HEADER.unpack(self._read(HEADER.size))
+        if (kind, request) == (Type.ERROR, 0):  # oxenstored sends this instead of an oversized event.
+            kind = Type.WATCH_EVENT
         text = self._read(size).decode("latin-1")
         if kind == Type.WATCH_EVENT:
             self.events.append(tuple(text.rstrip("\0").split("\0")))
