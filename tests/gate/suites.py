@@ -163,8 +163,9 @@ SUITES = [
                  sized size $release python3 tests/integration/daemon/update/swap/random_round_trip_test.py $kind
                done
              done""", 200),
-    Suite("transactions", "soak", 2, ONE, "Check {} steps of random transactions, and histories of races",
+    Suite("transactions", "soak", 6, ONE, "Check {} steps of random transactions, all small merges, and races",
           """sized size transactions_integration_test --gtest_filter='Oracle.*'
+             sized 3 merge_test
              sized size transactions_test --gtest_filter='Resume*'
              sized 'size / 100000' python3 tests/integration/races/random_test.py""", 1_000_000),
     Suite("hostile", "soak", 3, ONE, "Run {} steps of colluding guests, garbage in rings, and floods",

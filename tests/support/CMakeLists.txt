@@ -76,6 +76,7 @@ vxs_test_library(vxs_test_history
 vxs_test_library(vxs_test_oracle
   SOURCES transactions/oracle.cc
   LINK vxs_transactions)
+vxs_optimise(vxs_test_oracle)
 
 vxs_test_library(vxs_test_session
   SOURCES daemon/session_area.cc

@@ -71,6 +71,16 @@ class OracleTree {
   std::map<std::string, OracleNode> nodes_;
 };
 
+/// Converts a request to an Operation, whose string views point into `request`.
+inline Operation make_operation(const OracleRequest& request, store::PermTable& table) {
+  return Operation{.kind = request.kind,
+                   .path = request.path,
+                   .value = request.value,
+                   .perms = request.kind == OperationKind::kSetPerms ? table.intern(request.perms)
+                                                                     : store::PermRef{},
+                   .offset = request.offset};
+}
+
 /// Converts a reply from the real implementation to the oracle's format.
 [[nodiscard]] OracleReply to_oracle_reply(OperationKind kind, const OperationReply& reply);
 

@@ -66,16 +66,6 @@ inline OracleRequest make_request(const Step& step) {
   return request;
 }
 
-/// Converts a request to an Operation, whose string views point into `request`.
-inline Operation make_operation(const OracleRequest& request, store::PermTable& table) {
-  return Operation{.kind = request.kind,
-                   .path = request.path,
-                   .value = request.value,
-                   .perms = request.kind == OperationKind::kSetPerms ? table.intern(request.perms)
-                                                                     : store::PermRef{},
-                   .offset = request.offset};
-}
-
 /// Draws all bytes of a step at once, because a generator for each byte costs more than executing
 /// the step.
 inline rc::Shrinkable<Step> draw_step(rc::Random random, int /*size*/) {

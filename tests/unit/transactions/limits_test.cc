@@ -7,7 +7,7 @@
 #include <memory>
 #include <string>
 
-#include "tests/unit/transactions/fake_limits.hh"
+#include "tests/support/transactions/fake_limits.hh"
 #include "transactions/branch.hh"
 #include "transactions/limits.hh"
 

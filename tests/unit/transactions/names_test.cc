@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/unit/transactions/resume_helpers.hh"
+#include "tests/support/transactions/resume_helpers.hh"
 #include "transactions/branch.hh"
 
 namespace vxs::transactions::test {

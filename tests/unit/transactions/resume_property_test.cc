@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "tests/support/long_run.hh"
+#include "tests/support/transactions/fake_limits.hh"
+#include "tests/support/transactions/resume_helpers.hh"
 #include "tests/support/transactions/steps.hh"
-#include "tests/unit/transactions/fake_limits.hh"
-#include "tests/unit/transactions/resume_helpers.hh"
 #include "transactions/branch.hh"
 #include "transactions/branch_log.hh"
 #include "transactions/head.hh"

@@ -11,8 +11,8 @@
 #include <string>
 #include <vector>
 
-#include "tests/unit/transactions/fake_limits.hh"
-#include "tests/unit/transactions/resume_helpers.hh"
+#include "tests/support/transactions/fake_limits.hh"
+#include "tests/support/transactions/resume_helpers.hh"
 #include "transactions/branch.hh"
 #include "transactions/branch_log.hh"
 #include "transactions/head.hh"
