@@ -64,6 +64,7 @@ TEST(PathGlob, SubtreeMatchesIfThePathOrADescendantCan) {
     EXPECT_FALSE(path_glob_matches_subtree("/vm/*/secret", path)) << path;
   EXPECT_TRUE(path_glob_matches_subtree("/vm/**/secret", "/vm/1/other"));
   EXPECT_FALSE(path_glob_matches_subtree("/", "/a"));
+  EXPECT_FALSE(path_glob_matches_subtree("/**", "@releaseDomain"));
 }
 
 }  // namespace
