@@ -48,7 +48,7 @@ endfunction()
 
 # vxs_optimise(TARGET): undoes vxs_compile_quickly() for a test that computes for minutes.
 function(vxs_optimise name)
-  if(CMAKE_BUILD_TYPE MATCHES "^Rel")
+  if(CMAKE_BUILD_TYPE MATCHES "^Rel" OR VXS_MUTANTS)
     target_compile_options(${name} PRIVATE -O2)
     set_target_properties(${name} PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
   endif()

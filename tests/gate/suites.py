@@ -205,6 +205,8 @@ SUITES = [
           "tests/fuzz/run --only core --seconds $size", 1200, needs=("tools",)),
     Suite("defects", "soak", 15, BOTH, "Fuzz each planted defect for up to {} s",
           "tests/fuzz/plant --seconds $size", 900, needs=("tools",)),
+    Suite("mutants", "soak", 60, ONE, "Count how many of {} random changes to the code the fast tests detect",
+          "tests/mutants/run sample $VXS_SEED $size", 150, needs=("tools",)),
 
     Suite("footprint", "perf", 19, ONE,
           "Check memory during {} requests and in 128 MiB, and the history's size limits",

@@ -25,6 +25,10 @@ vxs_add_test(rendered_reference COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/render-r
 # The patches in tests/fuzz/defects apply together, and cover every advisory.
 vxs_add_test(planted_defects PYTHON planted_defects_test.py)
 
+# The mutation operators work, and each verdict on a mutant is valid.
+vxs_add_test(mutants COMMAND env PYTHONPATH=${PROJECT_SOURCE_DIR}/tests/mutants
+  /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/mutants_test.py)
+
 # docs/reference/metrics.md lists every metric, problem and alert.
 vxs_add_test(metrics_doc PYTHON metrics_doc_test.py)
 

@@ -29,6 +29,7 @@ FIXTURES = {
 OWN_FIXTURES = {
     "integration/tools/packaging/enable_test.py": {"Daemon"},
     "integration/tools/vxs/unrecorded_start_test.py": {"Daemon"},
+    "mutants/workspace.py": {"Daemon"},  # the linker has an option of the same name
     "system/etcd/fake_system.py": {"wait_until"},
     "system/etcd/machines.py": {"Daemon", "wait_until"},
     "system/etcd/pool_upgrade_test.py": {"Daemon"},

@@ -1,0 +1,18 @@
+# The compiler options of tests/mutants/run, which passes this file as CMAKE_PROJECT_INCLUDE.
+
+set(VXS_MUTANTS ON)  # for vxs_optimise()
+
+function(vxs_set_mutant_options)
+  # With semantic interposition, the compiler does not inline a function that is defined in a .cc
+  # file into its callers. An object file that is linked first can therefore replace that file's
+  # part of a unity build.
+  set_property(TARGET vxs_protocol vxs_server vxs_transactions vxs_transport vxs_tree
+    APPEND PROPERTY COMPILE_OPTIONS -O1 -fPIC -fsemantic-interposition)
+
+  # The tests spend most of their remaining time in these libraries.
+  set(hot vxs_base vxs_fuzz_core vxs_fuzz_model vxs_journal vxs_test_oracle)
+  set_property(TARGET ${hot} APPEND PROPERTY COMPILE_OPTIONS -O1)
+  set_target_properties(${hot} PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
+endfunction()
+
+cmake_language(DEFER CALL vxs_set_mutant_options)

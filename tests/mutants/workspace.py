@@ -1,0 +1,230 @@
+"""Builds a copy of the sources, links mutants into its programs, and runs its tests."""
+
+import dataclasses
+import fcntl
+import fnmatch
+import functools
+import json
+import os
+import re
+import runpy
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+# The directories to mutate, and their libraries. options.cmake lists the libraries too.
+LIBRARIES = {"protocol": "vxs_protocol", "store/tree": "vxs_tree", "transactions": "vxs_transactions",
+             "daemon/server": "vxs_server", "daemon/session": "vxs_server", "daemon/transport": "vxs_transport"}
+# Patterns for the fast test programs, as DIRECTORY/NAME below tests/, and the mutants that they run on.
+PROGRAMS = {
+    "unit/protocol/*": "protocol",
+    **{f"fuzz/fuzz_replay_{name}": "protocol" for name in "control_arguments escape path permissions wire".split()},
+    "unit/store/tree/*": "store/tree",
+    "*/tree_integration_test": "store/tree",
+    "*/transactions/*": ("protocol", "store/tree", "transactions"),
+    "fuzz/fuzz_replay_branch_log": "transactions",
+    "unit/daemon/session/*": "daemon/session",
+    "crash/session/*": "daemon/session",
+    "integration/daemon/transport/*": ("daemon/server/connection", "daemon/session", "daemon/transport"),
+    "unit/daemon/server/*": ("protocol", "store/tree", "transactions", "daemon/server", "daemon/session"),
+    "unit/daemon/transport/*": "",
+    "fuzz/fuzz_replay_core": "",
+    "*/conformance_test": "",
+}
+# The suites of those programs that take too long for what they detect.
+SLOW = re.compile(r"conformance_test\.(Large.*|Wireshark)")
+DAEMON = "daemon/vxenstored"
+MEMORY_LIMIT = 2 << 30
+ENVIRONMENT = {"VXS_QUICK": "1", "GTEST_BREAK_ON_FAILURE": "1", "RC_PARAMS": "seed=1 noshrink=1"}
+# No process or file in /dev/shm outlives a test. The shell reaps orphans.
+ISOLATE = ["setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--kill-child", "--mount-proc",
+           "sh", "-c", 'mount -t tmpfs tmpfs /dev/shm && "$@"; exit', "-"]
+
+
+class Failure(Exception):
+    pass
+
+
+def cpu_seconds():
+    """Returns the CPU time of this process and its children."""
+    return sum(os.times()[:4])
+
+
+@dataclasses.dataclass(frozen=True)
+class Test:
+    name: str
+    command: tuple  # the program is relative to a build directory
+    environment: dict
+    scope: tuple  # the prefixes of the files whose mutants it runs on
+    uses_daemon: bool
+    cpu: float = 150  # the seconds that it takes without a mutant
+    elapsed: float = 300
+
+    def failed_part(self, output):
+        """Returns a test of only the case or the input at which the output ends."""
+        if cases := re.findall(r"^\[ RUN      \] (\S+)", output, re.MULTILINE):
+            return dataclasses.replace(self, command=(self.command[0], f"--gtest_filter={cases[-1]}"))
+        if self.name.startswith("fuzz_replay_"):
+            inputs = {path.name: str(path) for path in Path(self.command[1]).iterdir()}
+            if names := [line for line in output.splitlines() if line in inputs]:
+                return dataclasses.replace(self, command=(self.command[0], inputs[names[-1]]))
+        return self
+
+
+class Workspace:
+    """Keeps a build of the working tree in `objects`.
+
+    `programs` replaces the fast test programs, and the expression `only` selects among the tests.
+    """
+
+    def __init__(self, directory, jobs, programs, only):
+        self.directory, self.source, self.objects = directory, directory / "source", directory / "objects"
+        directory.mkdir(parents=True, exist_ok=True)
+        self._lock = (directory / "lock").open("w")
+        try:
+            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise Failure(f"cannot use '{directory}': another run is in progress") from None
+        print(f"Building in {directory}", file=sys.stderr)
+        runpy.run_path(str(ROOT / "tests/fuzz/plant"))["copy_sources"](self.source, [])
+        self.call("cmake", "-S", self.source, "-B", self.objects, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=Debug",
+                  "--toolchain", self.source / "tools/cmake/clang.cmake", "-DCMAKE_C_FLAGS_DEBUG=",
+                  "-DCMAKE_CXX_FLAGS_DEBUG=", f"-DCMAKE_PROJECT_INCLUDE={self.source}/tests/mutants/options.cmake")
+        scopes = dict.fromkeys(programs, "") or self._fast_programs()
+        self.ninja(f"-j{jobs}", *scopes, *LIBRARIES.values())
+        self.tests = self._measure(test for test in self._list_tests(scopes)
+                                   if re.search(only, test.name) and (programs or not SLOW.fullmatch(test.name)))
+
+    def call(self, *command, cwd=None):
+        process = subprocess.run(command, cwd=cwd, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        if process.returncode:
+            raise Failure(f"cannot run {command[0]}:\n{process.stdout[-4000:]}")
+        return process.stdout
+
+    def ninja(self, *arguments):
+        return self.call("ninja", *arguments, cwd=self.objects)
+
+    @functools.cache
+    def commands(self, target):
+        return self.ninja("-t", "commands", target).splitlines()
+
+    def _fast_programs(self):
+        targets = self.ninja("-t", "targets", "all")
+        programs = {f"{directory}/{name}": name
+                    for directory, name in re.findall(r"^tests/(\S+)/CMakeFiles/(\w+)\.dir/", targets, re.MULTILINE)
+                    if f"\ntests/bin/{name}:" in targets}
+        scopes = {}
+        for pattern, scope in PROGRAMS.items():
+            if not (matches := fnmatch.filter(programs, pattern)):
+                raise Failure(f"cannot find a test program that matches '{pattern}'")
+            scopes |= {programs[match]: scope for match in matches}
+        return scopes
+
+    def _list_tests(self, scopes):
+        for test in json.loads(self.call("ctest", "--show-only=json-v1", cwd=self.objects))["tests"]:
+            program, *arguments = test.get("command", [""])
+            name = Path(program).name
+            if name in scopes:
+                variables = next(item["value"] for item in test["properties"] if item["name"] == "ENVIRONMENT")
+                yield Test(test["name"], (f"tests/bin/{name}", *arguments),
+                           dict(variable.split("=", 1) for variable in variables), scopes[name],
+                           uses_daemon=any(f" -o {DAEMON} " in command for command in self.commands(name)))
+
+    def _measure(self, tests):
+        """Runs each test without a mutant, unless it has already passed with the same files."""
+        path = self.directory / "baseline.json"
+        passed = json.loads(path.read_text()) if path.exists() else {}
+        measured = []
+        for test in tests:
+            files = [self.objects / name for name in (*test.command, *[DAEMON] * test.uses_daemon)]
+            stamp = [file.stat().st_mtime_ns for file in files if os.path.exists(file)]
+            if passed.get(test.name, [None])[0] != stamp:
+                cpu, start = cpu_seconds(), time.monotonic()
+                if failure := self.run(test, self.objects):
+                    raise Failure(f"{test.name} fails without a mutant ({failure}): see {self.objects / 'test.log'}")
+                passed[test.name] = stamp, cpu_seconds() - cpu, time.monotonic() - start
+                path.write_text(json.dumps(passed))
+            measured.append(dataclasses.replace(test, cpu=passed[test.name][1], elapsed=passed[test.name][2]))
+        if not measured:
+            raise Failure("cannot find a matching test")
+        return measured
+
+    def run(self, test, build):
+        """Returns how the test failed, or "". The output is in test.log in `build`."""
+        limits = ["prlimit", "--core=0", f"--data={MEMORY_LIMIT}", f"--cpu={round(2 + 4 * test.cpu)}:"]
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith("VXS_")}
+        with tempfile.TemporaryDirectory() as scratch, (build / "test.log").open("w") as log:
+            os.chmod(scratch, 0o1777)
+            variables = test.environment | ENVIRONMENT | {"VXS_BUILD_DIR": str(build), "TMPDIR": scratch}
+            command = [*ISOLATE, *limits, build / test.command[0], *test.command[1:]]
+            seconds = 10 + 8 * test.cpu + 3 * max(0, test.elapsed - test.cpu)
+            try:
+                status = subprocess.run(command, cwd=scratch, env=inherited | variables, timeout=seconds,
+                                        stdin=subprocess.DEVNULL, stdout=log, stderr=log).returncode
+            except subprocess.TimeoutExpired:
+                return "timeout"
+        return {0: "", 128 + 24: "CPU limit"}.get(status, "failure")
+
+    @functools.cache
+    def compiler(self, library):
+        """Returns the command that compiles a file of the library, with all its headers precompiled."""
+        words = shlex.split(next(line for line in self.commands(library) if f"/{library}.dir/Unity/" in line))
+        first = next(index for index, word in enumerate(words) if "clang++" in word)
+        command = [*words[first:words.index("-MD")], "-Werror=return-type", "-Werror=uninitialized"]
+        header, precompiled = self.directory / f"{library}.hh", self.directory / f"{library}.pch"
+        unit = Path(self.objects, words[-1])
+        sources = [Path(name).read_text() for name in re.findall(r'#include "(.*)"', unit.read_text())]
+        includes = dict.fromkeys(re.findall(r"^#include .*\n", "".join(sources), re.MULTILINE))
+        built = (self.objects / words[words.index("-o") + 1]).stat().st_mtime
+        if not precompiled.exists() or precompiled.stat().st_mtime < built:
+            header.write_text("".join(includes))
+            self.call(*command, "-fpch-instantiate-templates", "-x", "c++-header", header, "-o", precompiled)
+        return [*command, "-include-pch", precompiled]
+
+
+class Variant:
+    """A copy of the workspace's build in which one source file is replaced."""
+
+    def __init__(self, workspace, name):
+        self.workspace, self.build = workspace, workspace.directory / name
+        self._linked, self._objects = set(), {}
+        shutil.rmtree(self.build, ignore_errors=True)
+        workspace.call("cp", "-al", workspace.objects, self.build)
+        (self.build / "test.log").unlink(missing_ok=True)
+
+    def compile(self, file, text):
+        """Returns the object code, or None if the text has an error."""
+        if (file, text) not in self._objects:
+            library = next(library for directory, library in LIBRARIES.items() if file.startswith(directory))
+            (self.build / "replaced.cc").write_text(text)
+            process = subprocess.run([*self.workspace.compiler(library), "-c", "replaced.cc", "-o", "-"],
+                                     cwd=self.build, capture_output=True)
+            if process.returncode and not re.search(rb":\d+:\d+: error: ", process.stderr):
+                raise Failure(f"cannot compile {file}:\n{process.stderr.decode()}")
+            self._objects[file, text] = None if process.returncode else process.stdout
+        self._linked.clear()
+        (self.build / "replaced.o").write_bytes(self._objects[file, text] or b"")
+        return self._objects[file, text]
+
+    def _link(self, program):
+        words = shlex.split(self.workspace.commands(program)[-1].split(" && ")[1])
+        # The linker would otherwise write through the hard link, into the workspace's build.
+        (self.build / program).unlink()
+        options = ["-Wl,-z,muldefs", *["-Wl,--no-fork"] * ("-fuse-ld=mold" in words)]
+        self.workspace.call(words[0], "replaced.o", *words[1:], *options, cwd=self.build)
+        self._linked.add(program)
+
+    def run(self, test):
+        """Returns how the test failed, or ""."""
+        program = DAEMON if test.uses_daemon else test.command[0]
+        if program not in self._linked:
+            self._link(program)
+        return self.workspace.run(test, self.build)
+
+    def output(self):
+        return (self.build / "test.log").read_text(errors="replace")
