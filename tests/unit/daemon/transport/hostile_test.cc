@@ -200,6 +200,29 @@ TEST_F(LowJournalSpaceRingTest, Bug_RepeatedReconnectsDoNotFillJournal) {
   EXPECT_EQ(read(guest, "/w"), "1");
 }
 
+// Regression test: only the end of all throttling woke the ring, so the reset waited for a scan.
+TEST_F(LowJournalSpaceRingTest, Bug_DelayedReconnectCompletesWhileGuestIsStillThrottled) {
+  domains.apply(store::DomainDiscovered{.domid = 1});
+  domains.apply(store::DomainDiscovered{.domid = 2});
+  Guest& guest = introduce(1);
+  introduce(2);
+  journal.journal_bytes = 620'000;
+  for (int i = 0; page(guest).connection() == 0 && i < 5000; ++i) {
+    page(guest).set_connection(1);
+    signal(guest);
+    iterate();
+    server.apply_throttling();
+  }
+  ASSERT_EQ(page(guest).connection(), 1U);
+  // Nothing reports the end of the throttling to the transport, as if another reason remained.
+  journal.journal_bytes = 100'000;
+  server.wake();
+  clock.now_us += 1'100'000;
+  rings.poll_due_rings();
+  rings.serve_backlog();
+  EXPECT_EQ(page(guest).connection(), 0U);
+}
+
 TEST_F(HostileRingTest, A16_ToleratesGuestOverwritingConsumerIndex) {
   // The daemon owns req_cons and rsp_prod, but the guest can overwrite them.
   Guest& guest = introduce(1);
