@@ -7,7 +7,13 @@
 // running any more of its code (tests/support/crash_points.hh).
 #pragma once
 
-#if defined(__x86_64__) || defined(__aarch64__)
+#if defined(VXS_FUZZ)
+namespace vxs {
+/// The fuzzer runs the daemon in its own process, so its build calls this function instead.
+inline void (*crash_point_hook)(const char* name) = [](const char*) {};
+}  // namespace vxs
+#define VXS_CRASH_POINT(name) ::vxs::crash_point_hook(name)
+#elif defined(__x86_64__) || defined(__aarch64__)
 /// `name` is a string literal of lower-case letters and hyphens. The macro is a compiler barrier:
 /// all earlier memory writes are executed before it, and no later ones. The section flag R stops
 /// the linker from discarding the section as unused.

@@ -50,7 +50,8 @@ class Mutator {
 
   /// Returns the number of bytes written.
   std::size_t copy_to(unsigned char* out, std::size_t capacity) const {
-    const auto size = std::min({bytes_.size(), capacity, (vxs::fuzz::kMaxSteps + 1) * kStepBytes});
+    const auto size = std::min(
+        {bytes_.size(), capacity, (vxs::fuzz::kHeaderBlocks + vxs::fuzz::kMaxSteps) * kStepBytes});
     std::copy_n(bytes_.begin(), size, out);
     return size;
   }
@@ -90,6 +91,12 @@ extern "C" int LLVMFuzzerInitialize(int* argc, char*** argv) {
   *argc = static_cast<int>(arguments.size()) - 1;
   *argv = arguments.data();
   return 0;
+}
+
+// Recording the stack of each allocation would take a fifth of the time, and a large quarantine
+// would only keep the memory of earlier inputs.
+extern "C" const char* __asan_default_options() {  // NOLINT(bugprone-reserved-identifier)
+  return "malloc_context_size=2:quarantine_size_mb=48";
 }
 
 extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t size) {

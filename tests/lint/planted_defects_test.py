@@ -8,7 +8,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 plant = SimpleNamespace(**runpy.run_path(str(Path(__file__).resolve().parents[1] / "fuzz/plant")))
-DEFECTS = plant.advisory_defects()
+DEFECTS = plant.known_defects()
 
 
 def advisories_under(heading):
@@ -33,7 +33,7 @@ class Patches(unittest.TestCase):
 
     def test_each_advisory_has_a_patch_or_a_reason(self):
         self.assertEqual(advisories_under("Advisories") - advisories_under("Defects that cannot be planted"),
-                         {defect.name.split("-")[1] for defect in DEFECTS})
+                         {defect.name.split("-")[1] for defect in DEFECTS if defect.name.startswith("xsa-")})
 
     def test_table_describes_each_patch(self):
         self.assertEqual({name: row.split(" | ")[1] for name, row in plant.published_rows().items()},

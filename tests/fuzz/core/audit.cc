@@ -1,6 +1,34 @@
 #include "tests/fuzz/core/audit.hh"
 
+#include "daemon/server/initial_tree.hh"
+#include "store/migration/export_state.hh"
+#include "store/migration/import_state.hh"
+
 namespace vxs::fuzz {
+namespace {
+
+/// `max_depth` is the largest depth that `watches` can represent, or -1 if it has none.
+void compare_watches(const store::WatchSet& watches, const Session& session, std::int64_t max_depth,
+                     Invariant invariant) {
+  const DomId domid = session.sender.domid;
+  require(watches.size() == session.watcher.watches().size(), invariant,
+          "a connection of dom{} has {} watches", domid, watches.size());
+  const store::Watch* previous = nullptr;
+  for (const Watch& expected : session.watcher.watches()) {
+    const store::Watch* const watch = watches.find(expected.path, expected.token);
+    const bool has_depth = expected.depth && max_depth >= 0;
+    require(watch != nullptr && watch->relative() == (expected.prefix != 0) &&
+                (has_depth && expected.depth <= max_depth ? watch->depth == expected.depth
+                                                          : has_depth || !watch->depth) &&
+                (previous == nullptr || previous->number < watch->number),
+            invariant, "the watch of dom{} on {} is wrong", domid, expected.path);
+    previous = watch;
+  }
+}
+
+constexpr std::int64_t kMaxExactDepth = 1000;
+
+}  // namespace
 
 void audit_state(daemon::Server& server, const Model& model, Invariant invariant) {
   const World& world = model.world();
@@ -13,17 +41,8 @@ void audit_state(daemon::Server& server, const Model& model, Invariant invariant
                 domain->features.value_or(15) == expected.features,
             invariant, "the state of dom{} is wrong", domid);
   }
-  for (const auto& [id, session] : model.sessions()) {
-    const auto& watches = server.domains().session(id).watches;
-    require(watches.size() == session.watcher.watches().size(), invariant,
-            "connection {} has {} watches", id, watches.size());
-    for (const Watch& expected : session.watcher.watches()) {
-      const store::Watch* const watch = watches.find(expected.path, expected.token);
-      require(watch != nullptr && watch->relative() == (expected.prefix != 0) &&
-                  watch->depth.has_value() == expected.depth.has_value(),
-              invariant, "the watch of connection {} on {} is wrong", id, expected.path);
-    }
-  }
+  for (const auto& [id, session] : model.sessions())
+    compare_watches(server.domains().session(id).watches, session, kMaxExactDepth, invariant);
 }
 
 void audit_accounts(daemon::Server& server, const Model& model) {
@@ -75,9 +94,15 @@ void audit_leftovers(daemon::Server& server, const Model& model) {
   const World& world = model.world();
   for (const DomId domid : server.domains().ids())
     require(world.is_running(domid), kLifetime, "the destroyed dom{} is never removed", domid);
+  const bool is_all_read = std::ranges::all_of(model.sessions(), [&server](const auto& entry) {
+    const daemon::Connection* const connection = server.find_connection(entry.first);
+    return connection != nullptr && connection->outbox.empty() && connection->held.payload.empty();
+  });
   for (const auto& [owner, account] : server.accounts().all()) {
     require(!world.is_dead({.domid = owner.domid, .incarnation = owner.incarnation}), kLifetime,
             "the account of dom{} outlives it", owner.domid);
+    require(account->usage(Quota::kOutstanding).used == 0 || !is_all_read, kQuota,
+            "dom{} is charged for a finished request", owner.domid);
   }
   for (const auto& [id, state] : server.domains().state().connections)
     require(model.sessions().contains(id), kLifetime, "the state of connection {} outlives it", id);
@@ -90,6 +115,82 @@ void audit_leftovers(daemon::Server& server, const Model& model) {
   require(server.connection_count() == model.sessions().size(), kLifetime, "a connection leaks");
   require(server.watches().size() == watches, kQuota, "a watch leaks");
   require(server.branch_count() <= transactions, kQuota, "a transaction leaks");
+  require(transactions != 0 || server.head().old_version_bytes() == 0, kQuota,
+          "an old version of the tree leaks");
+}
+
+void audit_hot_swap(daemon::Server& server, const Model& model,
+                    store::migration::stream::Version version) {
+  namespace migration = store::migration;
+  const World& world = model.world();
+  const store::SystemState& system = server.domains().state();
+  std::vector<migration::LiveConnection> connections;
+  for (const auto& [id, session] : model.sessions()) {
+    const DomId domid = session.sender.domid;
+    migration::LiveConnection& live = connections.emplace_back();
+    live.id = id;
+    if (world.domains.contains(domid) && world.domains.at(domid).connection == id) {
+      live.ring = domid;
+    } else {
+      live.fd = static_cast<std::int32_t>(id);
+    }
+    if (const daemon::Connection* const connection = server.find_connection(id))
+      live.output = connection->outbox.sendable();
+  }
+  if (!world.is_introduced(0)) return;  // the stream would invent its ring
+  const auto saved = migration::export_state(server.head().tree(), system, connections,
+                                             {.version = version, .offered_features = 15});
+  require(saved.has_value(), kDurability, "the state cannot be saved");
+
+  store::PermTable perms;
+  store::TreeStats stats;
+  store::Tree tree = daemon::initial_tree(stats, perms, 0);
+  migration::ImportOptions options{.offered_features = 15};
+  for (const auto& [domid, domain] : world.domains) options.live_domains.insert(domid);
+  const auto loaded = migration::import_state(saved->stream, options, perms, tree);
+  require(loaded && loaded->connections.size() == connections.size() &&
+              tree.node_count() + 2 == world.head.nodes().size(),
+          kDurability, "the saved state cannot be loaded");
+
+  const auto is_current = [&loaded](const protocol::PermEntry& entry) {
+    return entry.incarnation != kIncarnationStale && !loaded->system.is_dead(entry);
+  };
+  for (const auto& [path, expected] : world.head.nodes()) {
+    const store::Node* const node = tree.find(path);
+    require(node != nullptr && node->value() == expected.value, kDurability,
+            "a hot swap changes {}", path);
+    std::vector<std::string> children;
+    for (store::NodeCursor child(*node); child; child.next()) children.emplace_back(child->name());
+    Perms alive = expected.perms;
+    if (world.is_dead(alive[0])) alive[0] = {.access = alive[0].access};
+    std::erase_if(alive, [&world](const auto& entry) { return world.is_dead(entry); });
+    const auto is_same = [&](const protocol::PermEntry& now, const protocol::PermEntry& old) {
+      return now.domid == old.domid && now.access == old.access &&
+             is_current(now) == (old.incarnation != kIncarnationStale);
+    };
+    require(children == expected.children &&
+                std::ranges::equal(node->perms()->entries(), alive, is_same),
+            kDurability, "a hot swap changes the children or the permissions of {}", path);
+  }
+
+  const bool has_settings = version != migration::stream::Version::k1;
+  for (std::size_t i = 0; i < connections.size(); ++i) {
+    const migration::LiveConnection& old = connections[i];
+    const migration::LiveConnection& now = loaded->connections[i];
+    require(now.ring == old.ring && now.fd == old.fd && now.output == old.output, kDurability,
+            "a hot swap changes connection {}", old.id);
+    const auto state = loaded->system.connections.find(now.id);
+    compare_watches(
+        state == loaded->system.connections.end() ? store::WatchSet() : state->second.watches,
+        model.sessions().at(old.id), has_settings ? kMaxExactDepth : -1, kDurability);
+    if (old.ring.value_or(0) == 0) continue;
+    const Domain& expected = world.domains.at(*old.ring);
+    const auto& domain = loaded->system.domains.at(*old.ring);
+    require(domain.target == expected.target &&
+                (!has_settings || (domain.features.value_or(15) == expected.features &&
+                                   domain.quotas == system.domains.at(*old.ring).quotas)),
+            kDurability, "a hot swap changes dom{}", *old.ring);
+  }
 }
 
 }  // namespace vxs::fuzz

@@ -28,6 +28,22 @@ void Client::send_oversized(std::uint32_t length) {
              std::string(std::min(length, 5000U), '\0'));
 }
 
+void Client::hang_up(int how) {
+  unsent_.erase(0, write_some());
+  has_hung_up_ = true;
+  if (has_sent_oversized_) {
+    awaited_.pop_back();
+    return;
+  }
+  ::shutdown(socket_.get(), how);
+  if (how == SHUT_RDWR) read_limit = 0;
+}
+
+void Client::check_closed() const {
+  require(read_limit == 0 ? started_ == awaited_.size() : awaited_.empty() && has_seen_end_,
+          kService, "socket {} is not served to its end", id_);
+}
+
 void Client::request_reset() {
   is_resetting_ = true;
   ring_->set_connection(protocol::kRingReconnect);
@@ -61,7 +77,9 @@ std::size_t Client::read_some() {
     reader->publish();
   } else if (count != 0) {
     const ssize_t result = ::recv(socket_.get(), buffer.data(), count, 0);
-    require(result > 0 || (result < 0 && errno == EAGAIN), kService, "socket {} is closed", id_);
+    has_seen_end_ = result == 0;
+    require(result > 0 || (result < 0 ? errno == EAGAIN : has_hung_up_), kService,
+            "socket {} is closed", id_);
     count = result < 0 ? 0 : static_cast<std::size_t>(result);
   }
   has_read_everything_ = count < wanted;
@@ -89,7 +107,8 @@ void Client::receive(const protocol::Header& header, std::string_view payload, M
   if (type == MessageType::kWatchEvent) {
     trace("  connection {} receives the event {}", id_, payload);
     const auto strings = Request(header, payload).arguments;
-    require(strings.size() == 2, kService, "connection {} receives a malformed event", id_);
+    require(strings.size() == 2 && payload.back() == 0 && header.req_id == 0 && header.tx_id == 0,
+            kService, "connection {} receives a malformed event", id_);
     return model.on_event(id_, strings[0], strings[1]);
   }
   const bool is_error = type == MessageType::kError;

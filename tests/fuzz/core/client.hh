@@ -27,6 +27,7 @@ class Client {
   /// The bytes that it reads and writes in one exchange().
   std::size_t read_limit = SIZE_MAX;
   std::size_t write_limit = SIZE_MAX;
+  [[nodiscard]] bool is_active() const { return read_limit != 0 && write_limit != 0; }
 
   void send(MessageType type, const std::string& payload, TxId transaction = 0);
   /// Writes and reads what it can, and passes events to `model`. Returns whether any byte moved.
@@ -34,6 +35,13 @@ class Client {
   [[nodiscard]] bool has_read_everything() const { return has_read_everything_ && is_checked(); }
   /// Whether the daemon still has to reply, or to reset or disable the ring.
   [[nodiscard]] bool is_waiting() const;
+
+  // --- what only sockets do ----------------------------------------------------
+  /// Writes the remaining requests, and then calls shutdown() with `how`, unless one is oversized.
+  void hang_up(int how);
+  [[nodiscard]] bool has_hung_up() const { return has_hung_up_; }
+  /// Checks that the daemon has executed those requests, and then closed the socket (A7, A12).
+  void check_closed() const;
 
   // --- what only guests do -----------------------------------------------------
   void request_reset();
@@ -77,6 +85,8 @@ class Client {
   bool is_damaged_ = false;
   bool is_resetting_ = false;
   bool has_sent_oversized_ = false;
+  bool has_hung_up_ = false;
+  bool has_seen_end_ = false;
 };
 
 }  // namespace vxs::fuzz

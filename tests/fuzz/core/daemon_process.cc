@@ -3,7 +3,9 @@
 #include "daemon/recovery/connections.hh"
 #include "daemon/recovery/xen_setup.hh"
 #include "daemon/server/initial_tree.hh"
+#include "store/base/crash_point.hh"
 #include "store/journal/checkpoint/checkpoint.hh"
+#include "store/journal/format/segment_format.hh"
 #include "store/journal/writer/open_journal.hh"
 #include "tests/fuzz/core/invariant.hh"
 
@@ -84,6 +86,12 @@ void DaemonProcess::open_journal() {
       {.directory = kJournalDirectory, .segment_bytes = 32 * 1024, .boot_id = kBootId}, perms_,
       tree, recovered_.report, hook);
   require_success(journal);
+  const std::uint64_t tree_hash = tree.state_hash();
+  const std::uint64_t system_hash = store::state_hash(recovered_.report.system);
+  require(machine_.tree_hash.value_or(tree_hash) == tree_hash &&
+              machine_.system_hash.value_or(system_hash) == system_hash,
+          kDurability, "the recovered state differs from the last one");
+  machine_.tree_hash = machine_.system_hash = std::nullopt;
   recovered_.journal = std::make_unique<ProbedJournal>(std::move(*journal), machine_, probe_);
   recovered_.head = std::make_unique<transactions::Head>(stats_, perms_, std::move(tree),
                                                          recovered_.journal->last_seq());
@@ -116,18 +124,14 @@ void DaemonProcess::start(daemon::ServerOptions options) {
   flush();
 }
 
-// Like daemon::Housekeeper, but by the simulated clock.
+// Like daemon::Housekeeper, but by the simulated clock. It omits the periodic tick and scan, which
+// would hide a lost wake-up.
 void DaemonProcess::run_timers() {
   const std::int64_t now = machine_.now_us;
-  const bool is_periodic = now - last_scan_us_ >= 10'000'000;
   if (is_rebasing_) is_rebasing_ = server_->rebase_old_transactions();
-  if (is_periodic || (now - last_tick_us_ >= 250'000 && server_->needs_tick())) {
+  if (now - last_tick_us_ >= 250'000 && server_->needs_tick()) {
     last_tick_us_ = now;
     is_rebasing_ = server_->tick();
-  }
-  if (is_periodic) {
-    last_scan_us_ = now;
-    rings_->scan(server_->connection_count());
   }
   if (const auto due = server_->next_wake_us(); due && *due <= now) server_->wake();
   rings_->poll_due_rings();
@@ -148,6 +152,7 @@ void DaemonProcess::flush() {
   const Seq released = server_->end_iteration();
   sockets_->flush();
   rings_->flush();
+  VXS_CRASH_POINT("events-queued");
   sessions_->set_published_seq(released);
 }
 
@@ -175,6 +180,12 @@ void DaemonProcess::write_checkpoint(const store::SystemState& state, std::strin
   recovered_.journal->checkpoint_done(meta.seq);
   recovered_.journal->history_done(meta.seq);
   server_->accounts().trim_history_backlog(meta.seq);
+}
+
+void DaemonProcess::damage_checkpoint(std::size_t position) {
+  const std::string path =
+      std::string(kJournalDirectory) + '/' + store::checkpoint_name(recovered_.journal->last_seq());
+  machine_.disk.damage(path, position % machine_.disk.contents(path).size());
 }
 
 void DaemonProcess::stop(bool loses_journal) {

@@ -29,6 +29,9 @@ struct Machine final : daemon::Clock {
   std::uint64_t journal_bytes = 0;  ///< the size that the journal reports
   std::uint64_t start_count = 0;
   config::QuotaSettings configured_quotas;
+  /// Hashes of the tree and the system state that the next start must recover, if they are known.
+  std::optional<std::uint64_t> tree_hash;
+  std::optional<std::uint64_t> system_hash;
   // The descriptors that the supervisor holds.
   Descriptor session_area;
   std::map<std::uint64_t, Descriptor> sockets;
@@ -57,6 +60,8 @@ class DaemonProcess {
   /// Returns the connection's ID.
   ConnectionId accept(Descriptor socket);
   void write_checkpoint() { write_checkpoint(domains_.state(), {}); }
+  /// Corrupts the checkpoint that write_checkpoint() has just written.
+  void damage_checkpoint(std::size_t position);
   /// Changes a quota in the configuration, and reloads it.
   void configure(config::Quota quota, std::uint32_t value);
   /// Shuts down together with the supervisor, which closes all sockets and event channels.
@@ -76,7 +81,6 @@ class DaemonProcess {
   Machine& machine_;
   Probe& probe_;
   std::int64_t last_tick_us_ = machine_.now_us;
-  std::int64_t last_scan_us_ = machine_.now_us;
   bool is_rebasing_ = false;
   Descriptor listener_{::eventfd(0, 0)};  ///< never readable
   store::PermTable perms_;

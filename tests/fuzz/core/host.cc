@@ -3,6 +3,7 @@
 #include <spdlog/spdlog.h>
 #include <sys/socket.h>
 
+#include "store/base/crash_point.hh"
 #include "store/xen/uuid.hh"
 #include "tests/fuzz/core/audit.hh"
 
@@ -15,6 +16,10 @@ Host::Host(const HostOptions& options) : options_(options) {
   conditions_.keeps_orphans = options.keeps_orphans;
   conditions_.has_small_limits = options.has_small_limits;
   machine_.xen.host_port = kStorePort;
+  current_ = this;
+#ifdef VXS_FUZZ
+  crash_point_hook = [](const char* name) { current_->crash_point(name); };
+#endif
   create_domain(0);
   start_daemon();
 }
@@ -39,8 +44,25 @@ bool Host::exchange(unsigned index) {
   Client& client = clients_[index];
   const daemon::Connection* const connection = daemon().server().find_connection(client.id());
   if (connection == nullptr || connection->unattached) return false;
-  const bool has_moved = client.exchange(model_);
-  if (has_moved && index <= kGuests) machine_.xen.signal(static_cast<DomId>(index), kStorePort);
+  bool has_moved = false;
+  if (index > kGuests) {
+    has_moved = client.exchange(model_);
+  } else {
+    const auto domid = static_cast<DomId>(index);
+    const protocol::RingPageView ring = page(domid);
+    // A crash can interrupt a reset after its record.
+    if (client.is_checked() && ring.connection() == protocol::kRingReconnect) return false;
+    const std::uint32_t written = ring.load(protocol::kRingReqProd);
+    const std::uint32_t read = ring.load(protocol::kRingRspCons);
+    const bool was_empty = written == ring.load(protocol::kRingReqCons);
+    const bool was_full = ring.load(protocol::kRingRspProd) - read >= protocol::kRingSize;
+    has_moved = client.exchange(model_);
+    const bool must_signal = (was_empty && written != ring.load(protocol::kRingReqProd)) ||
+                             (was_full && read != ring.load(protocol::kRingRspCons));
+    if ((options_.has_quiet_guests ? must_signal : has_moved) && !loses_signals_)
+      machine_.xen.signal(domid, kStorePort);
+  }
+  if (has_moved) progress_us_[index] = machine_.now_us;
   if (client.has_read_everything() && connection->outbox.empty())
     model_.on_everything_read(client.id());
   return has_moved;
@@ -62,8 +84,17 @@ bool Host::run_daemon() {
   const unsigned resets = ring_resets_;
   const bool has_unattached = !daemon().server().introduced().unattached().empty();
 
+  is_in_daemon_ = true;
   const bool has_work = daemon().iterate();
+  is_in_daemon_ = false;
   model_.on_events_saved();
+  for (const auto& [domid, boot] : conditions_.boots) {
+    const Indices now = indices_of(domid);
+    if (now.produced != before[domid].produced && clients_[domid].id() != 0)
+      model_.on_ring_written(clients_[domid].id());
+    if (std::exchange(rings_[domid].has_new_status, false) && !has_unattached)
+      check_ring_status(domid, now.notifications != before[domid].notifications);
+  }
   if (resets != ring_resets_ || has_unattached) return has_work;
 
   for (const auto& [domid, boot] : conditions_.boots) {
@@ -81,6 +112,18 @@ bool Host::run_daemon() {
   return has_work;
 }
 
+void Host::check_ring_status(DomId domid, bool is_notified) {
+  const Ring& ring = rings_[domid];
+  if (!ring.has_channel) return;
+  const std::uint32_t features = model_.sessions().at(clients_[domid].id()).sender.features;
+  const protocol::RingPageView view = page(domid);
+  const bool is_shown = ring.is_disabled
+                            ? view.error() != 0 || (features & daemon::kFeatureError) == 0
+                            : view.error() == 0 && view.connection() != protocol::kRingReconnect &&
+                                  (ring.was_damaged || (view.features() & features) == features);
+  require(is_shown && is_notified, kService, "dom{} does not learn the status of its ring", domid);
+}
+
 bool Host::iterate() {
   bool is_busy = false;
   machine_.now_us += 10;
@@ -95,8 +138,12 @@ bool Host::iterate() {
 }
 
 void Host::settle() {
-  for (unsigned count = 0; iterate(); ++count)
+  // An iteration can read input without any visible effect.
+  for (unsigned count = 0, idle = 0; idle == 0 || find_late_client(); ++count) {
     require(count < 100'000, kService, "the daemon never becomes idle");
+    if (idle == 3) require(false, kService, "client {} is served late", *find_late_client());
+    idle = iterate() ? 0 : idle + 1;
+  }
   if (std::exchange(has_new_records_, false)) audit_state(daemon().server(), model_, kAccess);
   for (const auto& [domid, domain] : model_.world().domains) {
     // Until the guest's next request, a crash restores those that a failed RELEASE has discarded.
@@ -118,12 +165,57 @@ bool Host::is_waiting(unsigned index) const {
          (ring.awaits_shutdown_event || (!ring.is_blamed && clients_[index].is_waiting()));
 }
 
-void Host::await_replies() {
+bool Host::is_unserved(unsigned index) {
+  const Client& client = clients_[index];
+  const daemon::Connection* const connection = daemon().server().find_connection(client.id());
+  const bool has_output = connection != nullptr && !connection->outbox.empty() &&
+                          client.is_checked() && (index > kGuests || rings_[index].has_channel);
+  return client.is_active() && (has_output || is_waiting(index));
+}
+
+bool Host::may_delay(unsigned index) {
+  const bool is_guest = index != 0 && index <= kGuests;
+  if (has_faults_ || (is_guest && machine_.now_us < fairness_until_us_)) return true;
+  if (index <= kGuests && options_.has_quiet_guests) return true;  // until the next poll
+  // A writer waits for watchers with unread events, but dom0 only for its own congested ones.
+  for (unsigned other = 0; other < kClients; ++other) {
+    const auto session = model_.sessions().find(clients_[other].id());
+    if (other == index || session == model_.sessions().end()) continue;
+    const std::size_t backlog = session->second.watcher.backlog();
+    if (is_guest ? backlog != 0
+                 : session->second.sender.domid == 0 && options_.has_small_limits &&
+                       backlog > kSmallEventLimit / 2)
+      return true;
+  }
+  return false;
+}
+
+std::optional<unsigned> Host::find_late_client() {
+  if (has_faults_) return std::nullopt;
   for (unsigned index = 0; index < kClients; ++index) {
-    if (clients_[index].read_limit == 0 || clients_[index].write_limit == 0) continue;
-    for (unsigned seconds = 0; is_waiting(index); ++seconds) {
-      require(seconds < 100, kService, "client {} waits for ever", index);
-      pass_time(1'000'000);
+    if (is_unserved(index) && !may_delay(index)) return index;
+  }
+  // The end of a domain is announced at once.
+  for (const auto& [domid, domain] : model_.world().domains) {
+    if (!model_.world().is_running(domid) || rings_[domid].awaits_shutdown_event) return domid;
+  }
+  return std::nullopt;
+}
+
+void Host::await_replies() {
+  const std::int64_t start_us = machine_.now_us;
+  const bool has_stalled_socket =
+      !clients_[kToolstack].is_active() || !clients_[kToolstack + 1].is_active();
+  for (unsigned index = 0; index < kClients; ++index) {
+    // A stalled socket holds guests up for the `watch-event` timeout. No other documented delay
+    // exceeds two seconds.
+    const std::int64_t limit_us =
+        has_stalled_socket && index != 0 && index <= kGuests ? 22'000'000 : 2'500'000;
+    while (is_unserved(index)) {
+      require(machine_.now_us - std::max(start_us, progress_us_[index]) < limit_us &&
+                  machine_.now_us - start_us < 200'000'000,
+              kService, "client {} waits too long", index);
+      pass_time(500'000);
       settle();
     }
   }
@@ -142,6 +234,8 @@ void Host::rest() {
   pass_time(1'000'000);
   settle();
   await_replies();
+  has_faults_ = false;
+  settle();
   audit_leftovers(daemon().server(), model_);
   for (const DomId domid : machine_.xen.domids()) {
     require(exists(domid) || *machine_.xen.at(domid).mappings == 0, kLifetime,
@@ -164,8 +258,7 @@ bool Host::create_domain(DomId domid) {
   if (options_.has_unique_ids) {
     info.unique_id = last_boot_;
     if (!options_.has_handles) info.handle.reset();
-    const auto& known = model_.world().domains;
-    if (known.contains(domid) && known.at(domid).is_forgotten) change_handle(domid);
+    if (has_lost_journal_) change_handle(domid);
   } else {
     machine_.xen.set_handle(domid, static_cast<std::uint8_t>(last_boot_));
   }
@@ -183,8 +276,27 @@ void Host::destroy_domain(DomId domid) {
 void Host::shut_down_domain(DomId domid, std::uint8_t reason) {
   if (clients_[domid].id() == 0 || machine_.xen.at(domid).info.shutdown) return;
   trace("dom{} shuts down with the reason {}", domid, reason);
-  rings_[domid].awaits_shutdown_event = !rings_[domid].is_shutdown_announced;
+  rings_[domid].awaits_shutdown_event =
+      !rings_[domid].announced_shutdown || !rings_[domid].is_shutdown_recorded;
+  rings_[domid].is_shutdown_new = true;
   machine_.xen.shutdown(domid, reason);
+}
+
+void Host::on_shutdown_checked(DomId domid) {
+  if (has_faults_ || clients_[domid].id() == 0) return;
+  const daemon::DomainInfo& info = machine_.xen.at(domid).info;
+  Ring& ring = rings_[domid];
+  if (info.shutdown && (!ring.is_shutdown_new || ring.announced_shutdown == info.shutdown_reason))
+    return;
+  ring.announced_shutdown.reset();
+  ring.awaits_shutdown_event = info.shutdown;
+}
+
+void Host::after_domain_scan() {
+  model_.on_domain_scan();
+  for (const auto& [domid, boot] : conditions_.boots) {
+    if (!machine_.xen.at(domid).info.shutdown) on_shutdown_checked(domid);
+  }
 }
 
 void Host::resume_domain(DomId domid, bool is_soft_reset) {
@@ -224,6 +336,49 @@ void Host::reconnect_socket(unsigned index) {
   connect_socket(index);
 }
 
+void Host::hang_up(unsigned index, int how, const std::function<void()>& send) {
+  Client& client = clients_[index];
+  client.read_limit = client.write_limit = SIZE_MAX;
+  cancel_crash();
+  settle();
+  if (may_delay(index) || options_.has_small_limits || machine_.sockets.size() > 8) return;
+  send();
+  trace("connection {} hangs up", client.id());
+  client.hang_up(how);
+  for (unsigned count = 0; count < 100 && daemon().server().find_connection(client.id()); ++count)
+    iterate();
+  while (client.exchange(model_)) continue;
+  client.check_closed();
+  model_.on_disconnect(client.id());
+  connect_socket(index);
+}
+
+void Host::lose_signal(DomId domid, const std::function<void()>& send) {
+  settle();
+  loses_signals_ = true;
+  send();
+  exchange(domid);
+  loses_signals_ = false;
+  trace("a signal of dom{} is lost", domid);
+  // Two periodic scans cover all rings (A27).
+  for (int i = 0; i < 2; ++i) daemon().rings().scan(daemon().server().connection_count() / 2 + 1);
+}
+
+void Host::move_indices(DomId domid, std::uint32_t requests, std::uint32_t replies) {
+  const daemon::Connection* const connection =
+      daemon().server().find_connection(clients_[domid].id());
+  if (connection == nullptr || connection->unattached || clients_[domid].has_misbehaved() ||
+      clients_[domid].is_waiting())
+    return;
+  const protocol::RingPageView ring = page(domid);
+  if (ring.load(protocol::kRingRspCons) != ring.load(protocol::kRingRspProd)) return;
+  trace("the indices of dom{} move to {} and {}", domid, requests, replies);
+  ring.store(protocol::kRingReqCons, requests);
+  ring.store(protocol::kRingReqProd, requests);
+  ring.store(protocol::kRingRspCons, replies);
+  ring.store(protocol::kRingRspProd, replies);
+}
+
 void Host::request_ring_reset(DomId domid) {
   const auto session = model_.sessions().find(clients_[domid].id());
   if (session == model_.sessions().end() || (session->second.sender.features & 1) == 0) return;
@@ -236,6 +391,7 @@ void Host::damage_ring(DomId domid, std::size_t offset, std::uint32_t delta) {
   if (clients_[domid].id() == 0) return;
   trace("dom{} adds {} to the word at {}", domid, delta, offset);
   clients_[domid].stop_checking();
+  rings_[domid].was_damaged = true;
   page(domid).store(offset, page(domid).load(offset) + delta);
   machine_.xen.signal(domid, kStorePort);
 }
@@ -262,13 +418,29 @@ void Host::start_daemon() {
   machine_.xen.on_each_call = [this] { crash_point(); };
   model_.on_restart();
   for (Client& client : clients_) client.on_restart();
+  std::array<std::uint64_t, kGuests + 1> notifications{};
+  for (const auto& [domid, boot] : conditions_.boots) {
+    notifications[domid] = machine_.xen.at(domid).notification_count;
+    // The journal does not hold the reason, so the daemon assumes a suspend.
+    if (rings_[domid].announced_shutdown)
+      rings_[domid].announced_shutdown = daemon::kShutdownSuspend;
+  }
+  is_in_daemon_ = true;
   try {
     processes_.push_back(std::make_unique<DaemonProcess>(machine_, static_cast<Probe&>(*this)));
     daemon().start(options);
   } catch (const Crash&) {
     return start_daemon();
   }
+  is_in_daemon_ = false;
   model_.on_started();
+  for (const auto& [domid, boot] : conditions_.boots) {
+    rings_[domid].has_new_status = false;
+    // The crash may have preceded a notification.
+    require(has_faults_ || !rings_[domid].has_channel ||
+                machine_.xen.at(domid).notification_count != notifications[domid],
+            kService, "dom{} is not notified after a restart", domid);
+  }
   audit_state(daemon().server(), model_, kDurability);
   for (unsigned index = kToolstack; index < kClients; ++index) {
     if (clients_[index].id() == 0) connect_socket(index);
@@ -286,7 +458,10 @@ void Host::restart(Exit exit, const std::function<void()>& meanwhile) {
     rest();
   }
   trace(exit == Exit::kKill ? "the daemon is killed" : "the daemon stops");
-  if (exit != Exit::kKill) {
+  if (exit == Exit::kKill) {
+    machine_.tree_hash = daemon().server().head().tree().state_hash();
+    if (!has_faults_) machine_.system_hash = store::state_hash(daemon().server().domains().state());
+  } else {
     cancel_crash();
     daemon().stop(loses_journal);
     for (unsigned index = kToolstack; index < kClients; ++index)
@@ -294,6 +469,7 @@ void Host::restart(Exit exit, const std::function<void()>& meanwhile) {
   }
   if (loses_journal) {
     trace("the journal is lost");
+    has_lost_journal_ = true;
     model_.on_journal_lost();
     clients_ = {};
     rings_ = {};
@@ -319,11 +495,43 @@ void Host::crash_later(unsigned calls) {
   // The daemon would reject a request that is interrupted twice.
   conditions_.may_crash = !has_crashed_;
   calls_until_crash_ = calls;
+  crash_name_ = {};
 }
 
-void Host::crash_point() {
-  if (!conditions_.may_crash || calls_until_crash_-- != 0) return;
-  trace("the daemon crashes");
+void Host::crash_at(std::string_view point, unsigned passes) {
+  const auto is_finished = [](const Client& client) {
+    return !client.is_waiting() && !client.has_misbehaved();
+  };
+  if (std::ranges::all_of(clients_, is_finished)) has_crashed_ = false;
+  crash_later(passes);
+  crash_name_ = point;
+}
+
+void Host::write_checkpoint() {
+  trace("the daemon writes a checkpoint");
+  is_in_daemon_ = true;
+  try {
+    daemon().write_checkpoint();
+  } catch (const Crash&) {
+    start_daemon();
+  }
+  is_in_daemon_ = false;
+}
+
+void Host::damage_checkpoint(std::size_t position) {
+  // The previous checkpoint is of no use if it is damaged too, or precedes a loss.
+  if (has_lost_journal_ || std::exchange(has_damaged_checkpoint_, true)) return;
+  cancel_crash();
+  write_checkpoint();
+  trace("the checkpoint is damaged");
+  daemon().damage_checkpoint(position);
+  restart(Exit::kKill);
+}
+
+void Host::crash_point(std::string_view name) {
+  if (!conditions_.may_crash || !is_in_daemon_ || name != crash_name_ || calls_until_crash_-- != 0)
+    return;
+  trace("the daemon crashes {}", name);
   conditions_.may_crash = false;
   has_crashed_ = true;
   throw Crash();
@@ -332,18 +540,21 @@ void Host::crash_point() {
 void Host::fail_journal(unsigned accepted, unsigned rejected) {
   records_to_accept_ = accepted;
   records_to_reject_ = rejected;
+  if (rejected != 0) has_faults_ = true;
 }
 
 void Host::fill_journal(std::uint64_t bytes) {
   if (bytes != machine_.journal_bytes) trace("the journal has {} bytes", bytes);
   machine_.journal_bytes = bytes;
   conditions_.journal_is_crowded = bytes > kJournalBudget / 2;
+  if (bytes != 0) has_faults_ = true;
 }
 
 void Host::fail_xen(bool queries, bool mappings) {
   if (queries || mappings) trace("Xen fails queries: {}, mappings: {}", queries, mappings);
   conditions_.xen_fails_queries = queries;
   conditions_.xen_fails_mappings = mappings;
+  if (queries || mappings) has_faults_ = true;
   machine_.xen.query_errno = queries ? ENOMEM : 0;
   machine_.xen.map_errno = mappings ? ENOMEM : 0;
 }
@@ -391,6 +602,17 @@ void Host::reply_queued(const daemon::Peer& peer, bool ok, std::string_view payl
   if (reply == "ENOENT" && model_.world().has_ended(peer.caller.domid))
     note_lost_transactions(peer.caller.domid, peer.id);
   model_.on_reply(peer.id, reply);
+  const Request& request = model_.sessions().at(peer.id).latest->request;
+  if (reply == kOk && request.domid(0) > 0 && request.domid(0) <= kGuests &&
+      (request.type == MessageType::kResume || request.type == MessageType::kIntroduce))
+    on_shutdown_checked(*request.domid(0));
+  // A guest regains its credits within 300 ms of a conflict, and a retry is guarded for 50 ms.
+  if (reply == "EAGAIN") has_conflicts_ = true;
+  if (reply == "EAGAIN" || (has_conflicts_ && peer.caller.domid == 0 &&
+                            request.type == MessageType::kTransactionStart)) {
+    fairness_until_us_ =
+        std::max(fairness_until_us_, machine_.now_us + (reply == "EAGAIN" ? 301'000 : 50'000));
+  }
   if (Client* const client = find_client(peer.id)) client->on_reply(reply);
   crash_point();
 }
@@ -432,7 +654,10 @@ void Host::on_state_change(const store::StateRecord& record) {
     const DomId domid = introduction->domid;
     require(exists(domid), kLifetime, "the destroyed dom{} is introduced", domid);
     ++ring_resets_;
-    if (clients_[domid].id() == 0) clients_[domid] = Client(introduction->connection, page(domid));
+    if (clients_[domid].id() == 0) {
+      clients_[domid] = Client(introduction->connection, page(domid));
+      rings_[domid].has_new_status = true;
+    }
     rings_[domid].has_channel = introduction->remote_port == kStorePort;
   } else if (const auto* removal = std::get_if<store::DomainRemoved>(&record.change)) {
     trace("  dom{} is removed", removal->domid);
@@ -440,11 +665,22 @@ void Host::on_state_change(const store::StateRecord& record) {
     rings_[removal->domid] = {};
   } else if (const auto* shutdown = std::get_if<store::DomainShutdown>(&record.change)) {
     Ring& ring = rings_[shutdown->domid];
-    require(!shutdown->seen ||
-                (!ring.is_shutdown_announced && machine_.xen.at(shutdown->domid).info.shutdown),
-            kNotification, "dom{} has not shut down", shutdown->domid);
-    ring.is_shutdown_announced = shutdown->seen;
-    ring.awaits_shutdown_event = false;
+    if (!shutdown->seen && !model_.world().is_running(shutdown->domid)) return;
+    const daemon::DomainInfo& info = machine_.xen.at(shutdown->domid).info;
+    const bool is_announced = info.shutdown && ring.announced_shutdown == info.shutdown_reason;
+    if (shutdown->seen) {
+      require(info.shutdown && !ring.is_shutdown_recorded, kNotification, "dom{} has not shut down",
+              shutdown->domid);
+      ring.announced_shutdown = info.shutdown_reason;
+      ring.is_shutdown_new = false;
+    } else {
+      // RESUME ends a shutdown whatever Xen reports.
+      require(!is_announced || record.request.connection != 0 || has_faults_, kNotification,
+              "dom{} has not resumed", shutdown->domid);
+      if (!is_announced) ring.announced_shutdown.reset();
+    }
+    ring.is_shutdown_recorded = shutdown->seen;
+    if (shutdown->seen) ring.awaits_shutdown_event = false;
   } else if (const auto* reset = std::get_if<store::ConnectionReset>(&record.change)) {
     if (reset->connection != record.request.connection)  // otherwise, it is RESET_WATCHES
       on_ring_reset(*reset, record.request.connection != 0);
@@ -455,9 +691,15 @@ void Host::on_ring_reset(const store::ConnectionReset& reset, bool is_by_toolsta
   trace("  connection {} is {}", reset.connection, reset.ring_disabled ? "disabled" : "reset");
   Client* const client = find_client(reset.connection);
   if (client == nullptr) return;
-  require(client->has_misbehaved() || (is_by_toolstack && !reset.ring_disabled), kService,
-          "connection {} is reset or disabled without a reason", reset.connection);
   const DomId domid = model_.sessions().at(reset.connection).sender.domid;
+  if (client >= &clients_[kToolstack]) {
+    return require(client->has_hung_up(), kService, "socket {} loses its watches",
+                   reset.connection);
+  }
+  const bool is_requested = is_by_toolstack || page(domid).connection() == protocol::kRingReconnect;
+  require(client->has_misbehaved() || (is_requested && !reset.ring_disabled), kService,
+          "connection {} is reset or disabled without a reason", reset.connection);
+  rings_[domid].has_new_status = true;
   require(!rings_[domid].is_blamed || is_by_toolstack || reset.until_enabled, kService,
           "dom{} enables its own ring after crashes", domid);
   rings_[domid].is_disabled = reset.ring_disabled;

@@ -19,6 +19,8 @@ struct HostOptions {
   bool has_small_limits = false;  ///< see Conditions
   bool has_unique_ids = false;    ///< recent versions of Xen number their domains
   bool has_handles = true;        ///< with unique IDs: whether the daemon can read the UUIDs
+  /// Like Linux, guests signal only if the request ring was empty or the reply ring was full.
+  bool has_quiet_guests = false;
 };
 
 /// Methods that name a domain do nothing if it is not in a suitable state.
@@ -35,7 +37,8 @@ class Host final : private Probe {
   // --- running -----------------------------------------------------------------
   /// Gives the clients and the daemon one turn. Returns whether any of them may have more to do.
   bool iterate();
-  /// Iterates until nothing happens without the passing of time.
+  /// Iterates until nothing happens without the passing of time. Then checks that no client waits
+  /// for the daemon without a reason.
   void settle();
   void pass_time(std::int64_t us);
   /// Ends all faults and slow reading, waits, and checks that the daemon has finished all its work.
@@ -53,6 +56,13 @@ class Host final : private Probe {
 
   // --- clients -----------------------------------------------------------------
   void reconnect_socket(unsigned index);
+  /// Calls `send`, makes the socket hang up (see Client), and connects another one.
+  void hang_up(unsigned index, int how, const std::function<void()>& send);
+  /// Calls `send`, and loses the guest's signal, so that only a scan of the rings finds the
+  /// request.
+  void lose_signal(DomId domid, const std::function<void()>& send);
+  /// Sets the indices of an idle ring.
+  void move_indices(DomId domid, std::uint32_t requests, std::uint32_t replies);
   void request_ring_reset(DomId domid);
   /// Adds `delta` to the 32-bit word at `offset` of the ring page.
   void damage_ring(DomId domid, std::size_t offset, std::uint32_t delta);
@@ -60,6 +70,12 @@ class Host final : private Probe {
   // --- faults ------------------------------------------------------------------
   /// Crashes the daemon after it has called the journal, Xen or the observer `calls` more times.
   void crash_later(unsigned calls);
+  /// Crashes the daemon when it reaches a crash point, after it has passed it `passes` times. This
+  /// has an effect only in a build with VXS_FUZZ.
+  void crash_at(std::string_view point, unsigned passes);
+  void write_checkpoint();
+  /// Writes a checkpoint, corrupts it, and restarts the daemon, which must use the previous one.
+  void damage_checkpoint(std::size_t position);
   void cancel_crash() { conditions_.may_crash = false; }
   enum class Exit : std::uint8_t {
     kKill,
@@ -78,21 +94,37 @@ class Host final : private Probe {
 
  private:
   struct Crash {};
+  static inline Host* current_ = nullptr;  ///< for the crash points
   /// What the host knows about a domain's ring, apart from its streams.
   struct Ring {
     bool has_channel = false;
     bool is_blamed = false;  ///< for crashes, so that only an operator can enable it
     bool is_disabled = false;
-    bool is_shutdown_announced = false;
+    bool was_damaged = false;
+    bool has_new_status = false;  ///< this iteration has reset or disabled it
+    /// The reason for the shutdown that was announced, until the daemon must know that it is over.
+    std::optional<std::uint8_t> announced_shutdown;
+    bool is_shutdown_recorded = false;
+    bool is_shutdown_new = false;  ///< it began after the last announcement
     bool awaits_shutdown_event = false;
   };
 
   void start_daemon();
-  void crash_point();
+  /// `name` is empty for the calls that crash_later() counts.
+  void crash_point(std::string_view name = {});
   bool exchange(unsigned index);
   /// Runs one iteration of the daemon, and checks how it treats the ring pages.
   bool run_daemon();
   [[nodiscard]] bool is_waiting(unsigned index) const;
+  /// Returns whether the daemon owes the client output or a reset, which it could receive.
+  [[nodiscard]] bool is_unserved(unsigned index);
+  /// Returns whether a documented rule lets the daemon delay the client's requests.
+  [[nodiscard]] bool may_delay(unsigned index);
+  /// Returns a client that the daemon should have served without the passing of time.
+  [[nodiscard]] std::optional<unsigned> find_late_client();
+  void check_ring_status(DomId domid, bool is_notified);
+  /// The daemon has had the occasion to ask Xen whether the domain is still shut down.
+  void on_shutdown_checked(DomId domid);
   /// Passes time until no client that is reading and writing waits for the daemon.
   void await_replies();
   [[nodiscard]] bool exists(DomId domid) const { return conditions_.boots.contains(domid); }
@@ -108,7 +140,7 @@ class Host final : private Probe {
   // Probe
   bool before_record(const store::Record& record) override;
   void after_record(const store::Record& record) override;
-  void after_domain_scan() override { model_.on_domain_scan(); }
+  void after_domain_scan() override;
   void request_in(const daemon::Peer& peer, const protocol::Header& header,
                   std::string_view payload) override;
   void reply_queued(const daemon::Peer& peer, bool ok, std::string_view payload) override;
@@ -132,7 +164,16 @@ class Host final : private Probe {
   unsigned last_boot_ = 0;
   unsigned ring_resets_ = 0;
   unsigned calls_until_crash_ = 0;
-  bool has_crashed_ = false;  ///< since the last rest()
+  std::string_view crash_name_;
+  bool is_in_daemon_ = false;  ///< so that a crash can be caught
+  bool has_faults_ = false;    ///< of Xen or the journal, since the last rest()
+  bool has_lost_journal_ = false;
+  bool has_damaged_checkpoint_ = false;
+  bool loses_signals_ = false;
+  bool has_conflicts_ = false;
+  std::int64_t fairness_until_us_ = 0;  ///< the end of the delays that conflicts can cause
+  std::array<std::int64_t, kClients> progress_us_{};  ///< when each client last moved a byte
+  bool has_crashed_ = false;                          ///< since the last rest()
   bool has_sent_ = false;
   bool has_new_records_ = false;
   unsigned records_to_accept_ = 0;

@@ -1,7 +1,11 @@
 #include "tests/fuzz/core/steps.hh"
 
+#include <sys/socket.h>
+
 #include <random>
 
+#include "store/tree/child_name.hh"
+#include "tests/fuzz/core/audit.hh"
 #include "tests/fuzz/core/host.hh"
 
 namespace vxs::fuzz {
@@ -19,6 +23,38 @@ string strings(std::initializer_list<string> parts) {
 }
 
 string home_of(unsigned domid) { return "/local/domain/" + to_string(domid); }
+
+/// Returns names of equal length, of which each even one has the same hash as the next.
+const std::vector<string>& colliding_names() {
+  static const std::vector<string> names = [] {
+    std::vector<std::pair<std::uint32_t, unsigned>> hashes;
+    const auto name = [](unsigned number) { return "collide-" + to_string(number); };
+    for (unsigned number = 100'000; number < 300'000; ++number)
+      hashes.emplace_back(store::ChildName::from_name(name(number)).hash, number);
+    std::ranges::sort(hashes);
+    std::vector<string> found;
+    for (std::size_t i = 1; i < hashes.size(); ++i) {
+      if (hashes[i - 1].first == hashes[i].first)
+        found.insert(found.end(), {name(hashes[i - 1].second), name(hashes[i].second)});
+    }
+    require(!found.empty(), kService, "the fuzzer finds no names with equal hashes");
+    return found;
+  }();
+  return names;
+}
+
+/// An input with a theme spends most of its steps on a few related actions and a few nodes. Rare
+/// combinations are then much more likely than in a mix of all actions.
+enum class Theme : std::uint8_t {
+  kNone,
+  kMerges,
+  kDirectories,
+  kWatches,
+  kCrashes,
+  kPressure,
+  kDomains,
+  kLimits,
+};
 
 /// The choices of one step. Make at most one in an expression whose order of evaluation is
 /// unspecified, or an input would mean different things to different compilers.
@@ -46,7 +82,15 @@ class Choices {
 
 class Steps {
  public:
-  explicit Steps(Host& host) : host_(host) {}
+  Steps(Host& host, Choices style) : host_(host) {
+    using enum Theme;
+    theme_ = style.of({kNone, kNone, kMerges, kMerges, kMerges, kDirectories, kWatches, kWatches,
+                       kCrashes, kCrashes, kPressure, kDomains, kLimits});
+    root_ = style.of<string>({"/shared", "/shared", "/shared/d", home_of(1) + "/data",
+                              home_of(1) + "/data", "/shared/" + string(260, 'r')});
+    stem_ = style.of({"a", "a", "abcdefg", "abcdefgh"});
+    value_size_ = style.of({1U, 1U, 1U, 2U, 7U, 8U, 9U, 17U});
+  }
 
   /// Boots three guests, of which some may be driver domains or stub domains.
   void set_up(Choices choices) {
@@ -63,6 +107,7 @@ class Steps {
       if (pick_.one_in(2)) host_.client(domid).send(kWatch, strings({"/", "all"}));
       select(domid);
       if (pick_.one_in(3)) set_quota();
+      if (theme_ != Theme::kNone && pick_.one_in(2)) wrap_ring();
     }
     host_.settle();
   }
@@ -81,7 +126,66 @@ class Steps {
  private:
   using Action = void (Steps::*)();
 
+  [[nodiscard]] std::vector<Action> actions_of_theme() const {
+    using S = Steps;
+    switch (theme_) {
+      case Theme::kMerges:
+        return {&S::merge,          &S::merge,    &S::merge, &S::merge,
+                &S::merge,          &S::write,    &S::write, &S::use_tree,
+                &S::race_names,     &S::use_tree, &S::merge, &S::start_transaction,
+                &S::end_transaction};
+      case Theme::kDirectories:
+        return {&S::grow,
+                &S::grow,
+                &S::shrink,
+                &S::shrink,
+                &S::list,
+                &S::list,
+                &S::fill_reply,
+                &S::touch_child,
+                &S::touch_child,
+                &S::start_transaction,
+                &S::end_transaction,
+                &S::reload};
+      case Theme::kWatches:
+        return {&S::watch, &S::watch,   &S::watch,  &S::unwatch,   &S::write,
+                &S::write, &S::remove,  &S::remove, &S::grant,     &S::set_permissions,
+                &S::merge, &S::hang_up, &S::reload, &S::watch_many};
+      case Theme::kCrashes:
+        return {&S::crash_at,     &S::crash_at, &S::crash_at, &S::crash_at, &S::crash_at,
+                &S::reload,       &S::merge,    &S::use_tree, &S::watch,    &S::start_transaction,
+                &S::change_speed, &S::wrap_ring};
+      case Theme::kPressure:
+        return {&S::stall,       &S::flood, &S::flood,   &S::change_speed, &S::watch,
+                &S::write,       &S::wait,  &S::trickle, &S::reconnect,    &S::crowd_journal,
+                &S::lose_signal, &S::race,  &S::reload,  &S::watch_many};
+      case Theme::kDomains:
+        return {&S::start_domain,
+                &S::destroy_domain,
+                &S::suspend_or_resume,
+                &S::suspend_or_resume,
+                &S::manage_domain,
+                &S::set_target,
+                &S::grant,
+                &S::grant,
+                &S::use_tree,
+                &S::use_tree,
+                &S::watch_domains,
+                &S::merge,
+                &S::reload};
+      default:
+        return {&S::send_odd_path, &S::send_odd_path, &S::send_odd_number, &S::send_odd_number,
+                &S::set_quota,     &S::write,         &S::use_tree,        &S::merge,
+                &S::watch,         &S::wrap_ring,     &S::hang_up,         &S::send_garbage,
+                &S::lose_signal};
+    }
+  }
+
   Action choose_action() {
+    if (theme_ != Theme::kNone && !pick_.one_in(4)) {
+      const std::vector<Action> actions = actions_of_theme();
+      return actions[pick_.below(actions.size())];
+    }
     // The weights add up to 256. Changing them changes the meaning of the corpus.
     static constexpr std::pair<Action, unsigned> kActions[] = {{&Steps::write, 24},
                                                                {&Steps::interleave, 16},
@@ -172,8 +276,25 @@ class Steps {
     return text;
   }
 
+  /// One of a few nodes whose names share prefixes.
+  string dense_path() {
+    const unsigned choice = pick_.below(16);
+    if (choice == 15) return root_;
+    if (choice == 14) return root_ + '/' + colliding_names()[pick_.below(2)];
+    static constexpr const char* kEndings[] = {"",  "",  "",    "/k",  "/k", "/k/k", "/kk",
+                                               "b", "b", "b/k", "b/k", "-b", "-b/k", "/k/k/k"};
+    return root_ + '/' + stem_ + kEndings[choice];
+  }
+
+  /// Often makes a path in the client's own directory relative.
+  string as_sent(const string& text) {
+    const string home = home_of(own_domid()) + '/';
+    return text.starts_with(home) && pick_.one_in(2) ? text.substr(home.size()) : text;
+  }
+
   /// Often a recent path or a neighbour of it, so that steps interact.
   string path() {
+    if (theme_ != Theme::kNone && !pick_.one_in(4)) return as_sent(dense_path());
     const unsigned choice = pick_.below(16);
     string text = recent_paths_[pick_.of({0U, 0U, 0U, 1U, 1U, 2U, 3U})];
     if (choice == 15) return unusual_path();
@@ -195,8 +316,7 @@ class Steps {
       recent_paths_.pop_back();
       recent_paths_.push_front(text);
     }
-    const string home = home_of(own_domid()) + '/';
-    return text.starts_with(home) && pick_.one_in(2) ? text.substr(home.size()) : text;
+    return as_sent(text);
   }
 
   /// Often makes path() prefer a node at which requests are likely to succeed.
@@ -265,6 +385,30 @@ class Steps {
     if (watches.empty() || pick_.one_in(4)) return send(kUnwatch, strings({path(), "t"}));
     const Watch& chosen = watches[pick_.below(watches.size())];
     send(kUnwatch, strings({chosen.path, chosen.token}));
+  }
+
+  /// Adds many watches. One commit then fires them, perhaps beyond the budget for its events.
+  void watch_many() {
+    if (!pick_.one_in(3) || !spend(60)) return watch();
+    const bool is_spread = pick_.one_in(2);
+    const string padding(is_spread ? 0 : pick_.of({0U, 1900U, 1900U}), 'm');
+    const auto node = [this](unsigned i) {
+      return root_ + '/' + to_string(i % 7) + '/' + to_string(i);
+    };
+    for (unsigned i = is_spread ? 70 : 8; i > 0; --i)
+      client().send(kWatch, strings({is_spread ? node(i) : root_, padding + to_string(i)}));
+    host_.settle();
+    for (unsigned i = 1; is_spread && i <= 70; i += 1 + pick_.below(4))
+      client().send(kUnwatch, strings({node(i), to_string(i)}));
+    const unsigned watcher = index_;
+    select(pick_.below(kClients));
+    const TxId id = open_transaction();
+    for (unsigned i = pick_.of({3U, 20U}); i > 0; --i)
+      client().send(kWrite, strings({node(3 * i)}), id);
+    if (pick_.one_in(3)) client().send(kRm, strings({root_ + "/3"}), id);
+    client().send(kTransactionEnd, strings({"T"}), id);
+    host_.settle();
+    if (!is_spread) host_.client(watcher).send(kResetWatches, strings({""}));
   }
 
   void start_transaction() {
@@ -365,6 +509,229 @@ class Steps {
     send(type, payload);
   }
 
+  /// Sends a path with one arbitrary byte, or a doubled slash, at any position.
+  void send_odd_path() {
+    string text = pick_.of({"/shared/", "/shared/", "data/", "/", "", "@"});
+    text.resize(text.size() + 1 + pick_.below(pick_.of({10U, 40U, 100U})), 'p');
+    for (unsigned count = pick_.of({1U, 1U, 1U, 2U}); count > 0; --count) {
+      const std::size_t position = pick_.one_in(4) ? text.size() - 1 : pick_.below(text.size());
+      const std::string_view edges = ",-./09:?@AZ[^_`az{ \x7f\x80\xaf\xc1\xff";
+      const unsigned choice = pick_.below(4);
+      text[position] = choice == 0   ? '/'
+                       : choice == 1 ? static_cast<char>(pick_.below(256))
+                                     : edges[pick_.below(edges.size())];
+      if (choice == 0 && pick_.one_in(2)) text.insert(position, "/");
+    }
+    const MessageType type = pick_.of({kWrite, kRead, kMkdir, kWatch, kGetPerms});
+    send(type, type == kWatch ? strings({text, "t"}) : strings({text}));
+  }
+
+  /// Sends a number that is malformed or at the limit of its type.
+  void send_odd_number() {
+    const string number = pick_.of({"",           "0",
+                                    "1",          "01",
+                                    "010",        "0x1",
+                                    "0X2",        "0x",
+                                    "0x1g",       "0x10001",
+                                    "1x",         " 1",
+                                    "+1",         "-0",
+                                    "-1",         "1:",
+                                    "/",          "32751",
+                                    "32752",      "32756",
+                                    "65535",      "65536",
+                                    "65537",      "4294967296",
+                                    "4294967297", "18446744073709551617"});
+    const string node = path();
+    switch (pick_.below(6)) {
+      case 0:
+        return send(kWatch, strings({node, "n" + number, number}));
+      case 1:
+        return send(kDirectoryPart, strings({root_, number}));
+      case 2:
+        return send(pick_.of({kGetDomainPath, kIsDomainIntroduced, kResume}), strings({number}));
+      case 3:
+        return toolstack().send(kSetTarget, strings({to_string(guest_), number}));
+      default:
+        const string entry = "nrwbnrwbRa"[pick_.below(10)] + number;
+        send(kSetPerms, pick_.one_in(3) ? strings({node, entry})
+                                        : strings({node, 'n' + to_string(own_domid()), entry}));
+        return send(kGetPerms, strings({node}));
+    }
+  }
+
+  // --- merges ------------------------------------------------------------------
+
+  void send_dense(MessageType type, TxId id, std::size_t padding = 0) {
+    string payload = strings({as_sent(dense_path())});
+    if (type == kWrite && !pick_.one_in(6)) {  // values that differ in any one byte
+      string text(value_size_ + padding, '0');
+      const char byte = "012\0"[pick_.below(4)];
+      text[text.size() - 1 - pick_.below(value_size_)] = byte;
+      payload += pick_.one_in(6) ? text + '\0' : text;
+    }
+    if (type == kSetPerms) payload += permissions(own_domid());
+    if (type == kDirectoryPart) payload += strings({pick_.of({"0", "2"})});
+    client().send(type, payload, id);
+  }
+  MessageType any_change() {
+    return pick_.of({kWrite, kWrite, kWrite, kMkdir, kRm, kRm, kSetPerms});
+  }
+  MessageType any_read() {
+    return pick_.of({kRead, kRead, kRead, kDirectory, kDirectory, kGetPerms, kDirectoryPart});
+  }
+
+  /// Returns 0 if the transaction is refused or delayed.
+  TxId open_transaction() {
+    const std::size_t count = client().transactions.size();
+    client().send(kTransactionStart, strings({""}));
+    host_.settle();
+    if (client().transactions.size() <= count) return 0;
+    const TxId id = client().transactions.back();
+    client().transactions.pop_back();
+    return id;
+  }
+
+  /// Other clients make a few changes, and then perhaps something forces a replay.
+  void disturb() {
+    const unsigned owner = index_;
+    host_.settle();
+    select(pick_.of({kToolstack, kToolstack + 1, kToolstack + 1, any_guest()}));
+    const TxId id = pick_.one_in(6) ? open_transaction() : 0;
+    for (unsigned count = pick_.of({0U, 1U, 1U, 1U, 2U, 3U}); count > 0; --count)
+      send_dense(any_change(), id);
+    if (id != 0) client().send(kTransactionEnd, strings({"T"}), id);
+    host_.settle();
+    if (pick_.one_in(8)) host_.pass_time(6'000'000);
+    if (pick_.one_in(16)) reload();
+    if (pick_.one_in(2)) host_.iterate();
+    select(owner);
+  }
+
+  /// Runs a transaction of any length on a few nodes. It reads little, so that a conflict usually
+  /// has a single cause, which the daemon must not miss.
+  void merge() {
+    if (!spend(5)) return;
+    for (unsigned count = pick_.below(4); count > 0; --count) send_dense(kWrite, 0);
+    const TxId id = open_transaction();
+    if (id == 0) return;
+    // The daemon has thresholds on the size of the log, and on the steps of a replay.
+    const bool is_large = pick_.one_in(12) && spend(40);
+    const std::size_t padding = is_large ? pick_.of({0U, 1900U, 1900U}) : 0;
+    for (unsigned parts = pick_.of({1U, 1U, 1U, 2U}); parts > 0; --parts) {
+      const unsigned length =
+          is_large ? pick_.of({20U, 40U, 150U}) : 1 + pick_.below(pick_.of({3U, 12U}));
+      const unsigned rarity = pick_.of({2U, length, length});
+      const bool only_writes = is_large || pick_.one_in(2);
+      for (unsigned i = 0; i < length; ++i) {
+        const bool reads = pick_.one_in(rarity);
+        send_dense(reads ? any_read() : only_writes ? kWrite : any_change(), id, padding);
+      }
+      disturb();
+    }
+    for (unsigned count = pick_.of({0U, 0U, 1U, 2U}); count > 0; --count)
+      send_dense(pick_.one_in(2) ? any_read() : any_change(), id);
+    if (theme_ == Theme::kCrashes && pick_.one_in(2)) arm_crash_point();
+    client().send(kTransactionEnd, strings({pick_.one_in(16) ? "F" : "T"}), id);
+    if (is_large && pick_.one_in(2)) {  // while the daemon prepares the commit
+      for (unsigned count = pick_.of({1U, 3U, 12U}); count > 0; --count) {
+        host_.iterate();
+        host_.client(kToolstack + 1).send(kWrite, strings({dense_path()}) + to_string(count));
+      }
+    }
+  }
+
+  /// Two toolstacks name domains at the same time.
+  void race_names() {
+    if (!spend(3)) return;
+    const auto rename = [this](TxId id) {
+      string node = home_of(any_guest());
+      node += pick_.of({"/name", "/name", "/name", "/data/name"});
+      client().send(kWrite, strings({node}) + pick_.of({"x", "x", "xy", ""}), id);
+    };
+    select(pick_.of({0U, kToolstack}));
+    const unsigned owner = index_;
+    const TxId id = open_transaction();
+    rename(id);
+    select(pick_.of({kToolstack + 1, kToolstack + 1, any_guest()}));
+    const TxId other = pick_.one_in(2) ? open_transaction() : 0;
+    for (unsigned count = 1 + pick_.below(2); count > 0; --count) rename(other);
+    if (other != 0) client().send(kTransactionEnd, strings({"T"}), other);
+    select(owner);
+    disturb();
+    client().send(kTransactionEnd, strings({"T"}), id);
+  }
+
+  // --- large directories -------------------------------------------------------
+
+  /// The children of the theme's directory, outside any transaction.
+  [[nodiscard]] std::vector<string> children() const {
+    const auto& nodes = host_.model().world().head.nodes();
+    return nodes.contains(root_) ? nodes.at(root_).children : std::vector<string>();
+  }
+
+  /// Adds enough children to change the representation of the directory, or split its blocks.
+  void grow() {
+    const unsigned count = pick_.of({3U, 15U, 31U, 33U, 70U});
+    const string padding(pick_.of({0U, 0U, 0U, 6U, 60U, 700U}), 'n');
+    const unsigned first = pick_.below(4) * 30;
+    const TxId id = transaction(client());
+    if (!spend(static_cast<int>(count * (padding.size() / 300 + 1) / 3))) return;
+    for (unsigned i = 0; i < count; ++i)
+      client().send(kWrite, strings({root_ + '/' + padding + to_string(first + i)}), id);
+    for (const string& name : colliding_names()) {
+      if (pick_.one_in(3)) client().send(kMkdir, strings({root_ + '/' + name}), id);
+    }
+  }
+
+  void shrink() {
+    const std::vector<string> names = children();
+    const std::size_t stride = pick_.of({1U, 1U, 1U, 2U, 3U});
+    const bool is_backwards = pick_.one_in(2);
+    const TxId id = transaction(client());
+    std::size_t index = pick_.one_in(3) ? 0 : pick_.below(256) * names.size() / 256;
+    for (unsigned count = pick_.of({1U, 5U, 17U, 60U}); count > 0 && index < names.size();
+         --count) {
+      const string& name = names[is_backwards ? names.size() - 1 - index : index];
+      client().send(kRm, strings({root_ + '/' + name}), id);
+      index += stride;
+    }
+  }
+
+  void touch_child() {
+    const std::vector<string> names = children();
+    const std::vector<string>& choices =
+        names.empty() || pick_.one_in(3) ? colliding_names() : names;
+    const string node = root_ + '/' + choices[pick_.below(256) * choices.size() / 256];
+    const MessageType type = pick_.of({kRead, kRead, kWrite, kWrite, kRm, kMkdir});
+    send(type, type == kWrite ? strings({node}) + value()
+                              : strings({type == kMkdir ? node + "/k" : node}));
+  }
+
+  /// Lists the directory from the start of a name, or from a byte next to it.
+  void list() {
+    if (pick_.one_in(4)) return send(kDirectory, strings({root_}));
+    const std::vector<string> names = children();
+    for (unsigned count = 1 + pick_.below(3); count > 0; --count) {
+      std::int64_t offset = pick_.of({0, 0, 0, 1, -1});
+      const std::size_t skipped = pick_.one_in(4) ? 0 : pick_.below(256) * (names.size() + 1) / 256;
+      for (std::size_t i = 0; i < skipped; ++i) offset += std::ssize(names[i]) + 1;
+      send(kDirectoryPart, strings({root_, to_string(offset)}));
+    }
+  }
+
+  /// Lists a directory whose names just fit into a reply, or just do not.
+  void fill_reply() {
+    if (!spend(5)) return;
+    const string node = root_ + "/full";
+    const std::size_t last = protocol::kMaxPayload + 1 - pick_.below(8) - 3 * 1101 - 1;
+    client().send(kRm, strings({node}));
+    for (const string& name :
+         {string(1100, 'a'), string(1100, 'b'), string(1100, 'c'), string(last, 'd')})
+      client().send(kMkdir, strings({node + '/' + name}));
+    send(kDirectory, strings({node}));
+    send(kDirectoryPart, strings({node, "0"}));
+  }
+
   // --- connections -------------------------------------------------------------
 
   void change_speed() {
@@ -396,6 +763,47 @@ class Steps {
   void reconnect() {
     if (index_ >= kToolstack) return host_.reconnect_socket(index_);
     host_.request_ring_reset(guest_);
+  }
+
+  /// A socket closes its end, or violates the protocol, with requests still on their way.
+  void hang_up() {
+    select(kToolstack + pick_.below(2));
+    host_.hang_up(index_, pick_.of({SHUT_WR, SHUT_RDWR}), [this] {
+      for (unsigned count = pick_.of({0U, 1U, 3U, 20U}); count > 0; --count)
+        client().send(kWrite, strings({root_ + '/' + stem_}) + to_string(count),
+                      transaction(client()));
+      if (pick_.one_in(4)) client().send_oversized(4097);
+    });
+  }
+
+  void lose_signal() {
+    index_ = guest_;
+    host_.lose_signal(guest_, [this] { use_tree(); });
+  }
+
+  /// Moves the indices to shortly before they wrap, as unsigned or as signed numbers.
+  void wrap_ring() {
+    host_.settle();
+    const std::uint32_t end = pick_.of({0U, 0U, 0U, 0x8000'0000U});
+    const std::uint32_t requests = end - pick_.below(256);
+    host_.move_indices(guest_, requests, end - pick_.below(256));
+  }
+
+  /// A client with unread events reads a little at a time, for longer than any timeout.
+  void trickle() {
+    stall();
+    host_.settle();
+    for (unsigned count = 1 + pick_.below(5); count > 0; --count) {
+      host_.pass_time(pick_.of({300'000, 900'000, 9'000'000, 9'000'000}));
+      for (unsigned index = 0; index < kClients; ++index) {
+        Client& reader = host_.client(index);
+        if (reader.read_limit != 0) continue;
+        reader.read_limit = 1024;
+        host_.iterate();
+        reader.read_limit = 0;
+      }
+      host_.settle();
+    }
   }
 
   void damage_ring() {
@@ -497,6 +905,15 @@ class Steps {
     if (pick_.one_in(8)) host_.change_handle(guest_);
   }
 
+  void watch_domains() {
+    const string node = pick_.of({"@releaseDomain", "@introduceDomain"});
+    if (pick_.one_in(2)) toolstack().send(kSetPerms, strings({node}) + permissions(0));
+    string payload = strings({node + pick_.of({"", "", "/1", "/2"})});
+    payload += strings({pick_.of({"t", "u"})});
+    if (pick_.one_in(2)) payload += strings({pick_.of({"0", "1", "2"})});
+    send(kWatch, payload);
+  }
+
   void set_target() { toolstack().send(kSetTarget, strings({any_domid(), any_domid()})); }
 
   void attach_device(unsigned frontend, unsigned backend, TxId id) {
@@ -559,9 +976,91 @@ class Steps {
     host_.pass_time(1000 * pick_.of({30, 300, 1100, 6000, 6000, 21'000, 61'000}));
   }
 
-  void checkpoint() {
-    trace("the daemon writes a checkpoint");
-    host_.daemon().write_checkpoint();
+  void checkpoint() { host_.write_checkpoint(); }
+
+  /// Makes the state pass through one of its stored forms.
+  void reload() {
+    using enum store::migration::stream::Version;
+    const unsigned choice = pick_.below(8);
+    if (choice < 2)
+      return audit_hot_swap(host_.daemon().server(), host_.model(), choice == 0 ? k1 : k2);
+    if (choice < 5) checkpoint();
+    if (choice == 2 || !spend(10)) return;
+    if (choice == 3) return host_.damage_checkpoint(pick_.below(256) * 37);
+    host_.restart(choice == 7 ? Host::Exit::kStop : Host::Exit::kKill);
+  }
+
+  /// The daemon can crash at any of these while it serves a request. Two more crash points,
+  /// `publish-half` and `slot-freed`, are in functions that an exception cannot leave.
+  void arm_crash_point() {
+    const char* const point =
+        pick_.of({"ring-receive-begun", "ring-received", "received", "event-pending",
+                  "request-begun", "transaction-logged", "journal-frame-written",
+                  "request-executed", "request-published", "ring-send-begun", "ring-copied",
+                  "ring-sent", "send-begun", "sent", "event-served", "events-queued"});
+    host_.crash_at(point, pick_.of({0U, 0U, 0U, 1U, 2U, 5U}));
+  }
+
+  /// Does something, during which the daemon crashes at a named point or after a number of calls.
+  void crash_at() {
+    if (!spend(8)) return;
+    host_.settle();
+    if (pick_.one_in(3)) {  // so that the next request and its reply wrap
+      index_ = guest_;
+      const std::uint32_t distance = 1 + pick_.below(18);
+      host_.move_indices(guest_, 0 - distance, 0 - distance);
+    }
+    switch (pick_.below(12)) {
+      case 0:
+        host_.crash_at(pick_.of({"ring-reset-recorded", "ring-reset-slot", "ring-reset-page",
+                                 "ring-reset-begun"}),
+                       0);
+        return pick_.one_in(2) ? introduce(guest_) : host_.request_ring_reset(guest_);
+      case 1:
+        host_.crash_at(pick_.of({"checkpoint-written", "checkpoint-renamed"}), 0);
+        return checkpoint();
+      case 2:
+        use_tree();
+        host_.iterate();
+        host_.crash_at(
+            pick_.of({"start-segment-opened", "start-input-counted", "start-client-resumed",
+                      "start-client-published", "start-events-fired", "start-rings-restored"}),
+            0);
+        return host_.restart(Host::Exit::kKill);
+      case 3:
+        host_.crash_at(pick_.of({"domain-event-pending", "slot-filled", "journal-frame-written"}),
+                       0);
+        return (this->*pick_.of({&Steps::destroy_domain, &Steps::start_domain,
+                                 &Steps::suspend_or_resume}))();
+      case 4:
+      case 5:
+        host_.crash_at({}, pick_.below(6));
+        break;
+      default:
+        arm_crash_point();
+    }
+    for (unsigned count = 1 + pick_.below(3); count > 0; --count) {
+      (this->*pick_.of({&Steps::write, &Steps::write, &Steps::use_tree, &Steps::use_tree,
+                        &Steps::watch, &Steps::unwatch, &Steps::start_transaction,
+                        &Steps::end_transaction, &Steps::manage_domain}))();
+    }
+  }
+
+  /// A guest exhausts its share of a crowded journal, often together with another limit.
+  void crowd_journal() {
+    index_ = guest_;
+    if (pick_.one_in(2))
+      toolstack().send(kSetQuota, strings({to_string(guest_), "outstanding", "1"}));
+    host_.fill_journal(kJournalBudget / 16 * (10 + pick_.below(4)));
+    host_.settle();
+    if (pick_.one_in(2)) client().read_limit = 0;
+    if (pick_.one_in(2)) client().send(kWatch, strings({"data", string(1500, 'j')}));
+    for (unsigned count = 1 + pick_.below(4); count > 0; --count)
+      client().send(kWrite, strings({"data/j"}) + string(1000, 'j'));
+    host_.settle();
+    if (pick_.one_in(2)) reconnect();
+    host_.settle();
+    if (pick_.one_in(2)) host_.rest();
   }
 
   void crash() {
@@ -602,6 +1101,10 @@ class Steps {
   inline static const string kAnyDomain = to_string(kDomIdAny);
 
   Host& host_;
+  Theme theme_;
+  string root_;  ///< the parent of the nodes of the theme
+  string stem_;  ///< the common prefix of their names
+  std::size_t value_size_;
   Choices pick_;
   unsigned index_ = kToolstack;  ///< the step's client
   DomId guest_ = 1;              ///< the step's guest: its client, unless that is privileged
@@ -612,16 +1115,18 @@ class Steps {
 }  // namespace
 
 void run_steps(std::span<const unsigned char> input, const std::function<void(Host&)>& finish) {
-  const std::size_t blocks = std::min(input.size() / kStepBytes, kMaxSteps + 1);
-  if (blocks == 0) return;
-  Choices settings(input.first(kStepBytes));
+  const std::size_t blocks = std::min(input.size() / kStepBytes, kHeaderBlocks + kMaxSteps);
+  if (blocks < kHeaderBlocks) return;
+  Choices style(input.first(kStepBytes));
+  Choices settings(input.subspan(kStepBytes, kStepBytes));
   Host host({.keeps_orphans = settings.one_in(6),
              .has_small_limits = settings.one_in(4),
              .has_unique_ids = settings.one_in(2),
-             .has_handles = !settings.one_in(4)});
-  Steps steps(host);
+             .has_handles = !settings.one_in(4),
+             .has_quiet_guests = style.one_in(6)});
+  Steps steps(host, style);
   steps.set_up(settings);
-  for (std::size_t block = 1; block < blocks; ++block)
+  for (std::size_t block = kHeaderBlocks; block < blocks; ++block)
     steps.run(Choices(input.subspan(block * kStepBytes, kStepBytes)));
   finish(host);
 }

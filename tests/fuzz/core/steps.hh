@@ -1,7 +1,8 @@
 // Interprets a fuzzer's input as a sequence of steps on a Host.
 //
-// An input is a sequence of blocks of kStepBytes. The first configures the host, and each of the
-// others is one step. Every choice in a step takes one byte, so that a mutation changes one choice.
+// An input is a sequence of blocks of kStepBytes. The first selects a theme, the second configures
+// the host, and each of the others is one step. Every choice in a step takes one byte, so that a
+// mutation changes one choice.
 #pragma once
 
 #include <cstddef>
@@ -13,6 +14,7 @@ namespace vxs::fuzz {
 class Host;
 
 inline constexpr std::size_t kStepBytes = 16;
+inline constexpr std::size_t kHeaderBlocks = 2;
 /// Later steps are ignored.
 inline constexpr std::size_t kMaxSteps = 96;
 

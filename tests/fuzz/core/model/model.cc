@@ -3,6 +3,13 @@
 #include <algorithm>
 
 namespace vxs::fuzz {
+namespace {
+
+std::size_t event_limit(const World& world) {
+  return world.conditions.has_small_limits ? kSmallEventLimit : 16U << 20;
+}
+
+}  // namespace
 
 // --- observations ------------------------------------------------------------
 
@@ -12,7 +19,7 @@ void Model::on_request(ConnectionId id, std::uint64_t ordinal, Request request) 
   if (auto& latest = session.latest; latest && latest->ordinal == ordinal) {
     require(!latest->has_record, kDurability, "connection {}: a request is executed twice", id);
     if (latest->undo) session.transactions = std::move(*latest->undo);
-    for (auto& [tx, transaction] : session.transactions) transaction.allow_rebase();
+    for (auto& [tx, transaction] : session.transactions) transaction.on_restart();
   }
   if (const auto domid = request.domid(0); request.type == MessageType::kRelease &&
                                            session.sender.domid == 0 && domid > 0 &&
@@ -42,8 +49,9 @@ void Model::on_rejected_record() {
 
 void Model::on_restart() {
   for (auto& [id, session] : sessions_) {
-    for (auto& [tx, transaction] : session.transactions) transaction.allow_rebase();
+    for (auto& [tx, transaction] : session.transactions) transaction.on_restart();
     session.watcher.allowance.repeats = true;
+    session.conflicts.clear();
   }
   fire(std::exchange(unsaved_triggers_, {}), false);
   conflicts_caused_.clear();
@@ -51,9 +59,13 @@ void Model::on_restart() {
 
 void Model::on_time_passed(std::int64_t us) {
   for (auto& [id, session] : sessions_) {
-    for (auto& [tx, transaction] : session.transactions) transaction.allow_rebase();
-    session.unread_us += us;
+    for (auto& [tx, transaction] : session.transactions) transaction.pass_time(us);
+    session.stalled_us += us;
+    session.conflicts.clear();
+    session.watcher.pass_time(us,
+                              session.sender.domid != 0 && session.stalled_us >= kEventTimeoutUs);
   }
+  world_.head_age_us += us;
   conflicts_caused_.clear();
 }
 
@@ -75,6 +87,7 @@ void Model::complete(ConnectionId id, const Reply& reply, bool has_record) {
   exchange.has_record = has_record;
   if (world_.conditions.may_crash && !has_record) exchange.undo = session.transactions;
   world_.traffic += reply.size();
+  session.reply_bytes += protocol::kHeaderSize + reply.size();
 
   // A request that finds no space in the journal has no effect.
   const bool is_end = request.type == MessageType::kTransactionEnd;
@@ -86,7 +99,8 @@ void Model::complete(ConnectionId id, const Reply& reply, bool has_record) {
     return;
   }
   const Reply expected = execute(session, reply);
-  if (reply == "ENOMEM" && expected.size() > 17 && world_.may_lack_memory(domid)) return;
+  if (reply == "ENOMEM" && expected.size() > 17 && may_refuse_memory(session, expected.size()))
+    return;
   const auto is_refusal = [](const Reply& text) { return text == "ENOSPC" || text == "ENOMEM"; };
   require(reply == expected, is_refusal(reply) || is_refusal(expected) ? kQuota : kAccess,
           "dom{} receives '{}' instead of '{}' for {} {}", domid, reply, expected,
@@ -141,8 +155,11 @@ Reply Model::execute_operation(Session& session, const Reply& actual) {
     const std::size_t generation = actual.starts_with('=') ? actual.find('\0') : 0;
     without_generation.erase(1, generation);
     operation->names_capacity = protocol::kMaxPayload - generation - 1;
-    if (actual == "ENOMEM" && request.transaction == 0 && world_.may_lack_memory(domid))
+    if (actual == "ENOMEM" && request.transaction == 0 &&
+        may_refuse_memory(session, protocol::kMaxPayload))
       return actual;
+    if (request.transaction == 0 && generation != 0)
+      check_generation(operation->path, actual.substr(1, generation));
   }
   if (request.transaction != 0) {
     session.transactions.at(request.transaction).check_request(*operation, without_generation);
@@ -158,7 +175,7 @@ Reply Model::execute_operation(Session& session, const Reply& actual) {
   if (domid != 0 && operation->kind != OperationKind::kRm) {
     const std::int64_t owned = world_.usage(world_.head, domid).nodes;
     if (world_.exceeds_node_quotas(world_.head, domid, *operation, owned)) return "ENOSPC";
-    if (actual == "ENOMEM" && world_.any_may_lack_memory()) return actual;
+    if (actual == "ENOMEM" && may_refuse_write(caller, *operation)) return actual;
   }
   if (actual == kOk) commit({caller, {*operation}}, false, domid != 0);
   return kOk;
@@ -176,8 +193,12 @@ Reply Model::execute_watch(Session& session, const Reply& actual) {
   }
   if (session.watcher.has(*watch)) return "EEXIST";
   if (world_.exceeds(domid, Quota::kWatches, session.watcher.watches().size() + 1)) return "ENOSPC";
-  if (actual == "ENOMEM" && world_.may_lack_memory(domid)) return actual;
-  session.watcher.add(*watch);
+  if (actual == "ENOMEM" && may_refuse_memory(session, watch->path.size() + watch->token.size()))
+    return actual;
+  session.watcher.add(
+      *watch, room_for_events(session) - std::ssize(watch->path) - std::ssize(watch->token));
+  if (session.watcher.backlog() > event_limit(world_))
+    session.watcher.allowance.coalesces_all = true;
   check_memory(domid);
   return kOk;
 }
@@ -186,9 +207,11 @@ Reply Model::start_transaction(Session& session, const Reply& actual) {
   const DomId domid = session.sender.domid;
   if (session.latest->request.transaction != 0) return "EBUSY";
   if (world_.exceeds(domid, Quota::kTransactions, session.transactions.size() + 1)) return "ENOSPC";
-  if (actual == "ENOMEM" && world_.may_lack_memory(domid)) return actual;
+  if (actual == "ENOMEM" && may_refuse_memory(session, 2048)) return actual;
   const auto id = static_cast<TxId>(std::strtoul(actual.c_str() + 1, nullptr, 10));
   if (id == 0 || !session.transactions.try_emplace(id, world_, domid).second) return "a new ID";
+  session.transactions.at(id).is_guarded =
+      session.transactions.size() == 1 && session.conflicts.size() >= 3;
   check_memory(domid);
   return actual;
 }
@@ -202,19 +225,29 @@ Reply Model::end_transaction(Session& session, const Reply& actual) {
   if (!ended) return "ENOENT";
   if (request.arguments[0] == "F") return kOk;
   if (session.latest->has_record) {
-    commit({world_.caller(domid), ended.mapped().check_commit()}, true, domid != 0);
+    commit(ended.mapped().check_commit(), true, domid != 0);
   } else {
     ended.mapped().check_no_commit(actual);
   }
-  if (actual == "EAGAIN" && domid == 0 && ended.mapped().concurrent_commits().size() == 1) {
-    // A guest has five conflict credits, and may regain one while the steps run.
-    const Caller& author = world_.commits.back().author;
-    auto& commits = conflicts_caused_[author.incarnation];
-    commits.insert(world_.commits.size());
-    require(author.privileged || commits.size() <= 6, kService,
-            "dom{} starves the toolstack's transactions", author.domid);
+  if (actual == "EAGAIN" && domid == 0) {
+    check_starvation(session, ended.mapped());
+  } else {
+    session.conflicts.clear();
   }
   return actual;
+}
+
+void Model::check_starvation(Session& session, const Transaction& failed) {
+  const bool is_guarded = failed.is_guarded && !session.conflicts.empty() &&
+                          session.conflicts.back() == failed.requests();
+  session.conflicts.push_back(failed.requests());
+  if (failed.concurrent_commits().size() != 1) return;
+  // A guest has five conflict credits, and may regain one while the steps run.
+  const Caller& author = world_.commits.back().author;
+  auto& commits = conflicts_caused_[author.incarnation];
+  commits.insert(world_.commits.size());
+  require(author.privileged || (commits.size() <= 6 && !is_guarded), kService,
+          "dom{} starves the toolstack's transactions", author.domid);
 }
 
 void Model::commit(Commit commit, bool is_transaction, bool is_by_guest) {
@@ -227,6 +260,7 @@ void Model::commit(Commit commit, bool is_transaction, bool is_by_guest) {
   }
   std::vector<Trigger> triggers = apply_commit(world_.head, commit, is_transaction);
   world_.commits.push_back(std::move(commit));
+  world_.head_age_us = 0;
   for (const auto& [domid, bytes] : bytes_before) {
     if (world_.usage(world_.head, domid).bytes > bytes) check_memory(domid);
   }
@@ -242,16 +276,56 @@ void Model::check_memory(DomId domid) const {
           "dom{} exceeds its memory quota with {} bytes", domid, bytes);
 }
 
+std::int64_t Model::spare_memory(const Session& session) const {
+  const DomId domid = session.sender.domid;
+  if (!world_.may_lack_memory(domid)) return INT32_MAX;
+  const std::int64_t spare = static_cast<std::int64_t>(world_.memory_limit(domid)) -
+                             world_.usage(world_.head, domid).bytes - session.watcher.bytes() -
+                             static_cast<std::int64_t>(session.reply_bytes);
+  // A transaction is still charged while its commit fires.
+  const bool is_committing = session.latest &&
+                             session.latest->request.type == MessageType::kTransactionEnd &&
+                             session.reply_bytes != 0;
+  const bool has_transactions =
+      !session.transactions.empty() || is_committing || session.may_repeat_request();
+  return has_transactions ? spare - 4 * static_cast<std::int64_t>(world_.traffic) : spare;
+}
+
+bool Model::may_refuse_memory(const Session& session, std::size_t bytes) const {
+  return std::cmp_greater(session.watcher.backlog() + bytes, spare_memory(session));
+}
+
+bool Model::may_refuse_write(const Caller& caller, const Operation& operation) const {
+  Tree after = world_.head;
+  after.apply(caller, operation);
+  const DomId owner = after.nodes().at(operation.path).perms[0].domid;
+  if (!world_.is_introduced(owner)) return false;
+  const std::int64_t growth =
+      world_.usage(after, owner).bytes - world_.usage(world_.head, owner).bytes;
+  return growth > 0 && may_refuse_memory(sessions_.at(world_.domains.at(owner).connection),
+                                         static_cast<std::size_t>(growth));
+}
+
+void Model::check_generation(const std::string& path, const std::string& generation) {
+  const auto node = world_.head.nodes().find(path);
+  if (node == world_.head.nodes().end()) return;
+  const auto& children = node->second.children;
+  require(listings_.try_emplace({path, generation}, children).first->second == children, kAccess,
+          "the children of {} change within one generation", path);
+}
+
 // --- events ------------------------------------------------------------------
 
 void Model::fire(const std::vector<Trigger>& triggers, bool is_required) {
   std::size_t bytes = 0;
   for (auto& [id, session] : sessions_) {
-    const Caller caller = world_.caller(session.sender.domid);
-    for (const Trigger& trigger : triggers)
-      bytes += session.watcher.fire(trigger, caller, is_required);
+    Watcher& watcher = session.watcher;
+    if (watcher.watches().empty()) continue;
+    bytes += watcher.fire(triggers, world_.caller(session.sender.domid),
+                          is_required ? room_for_events(session) : 0);
+    if (watcher.backlog() > event_limit(world_)) watcher.allowance.coalesces_all = true;
   }
-  constexpr std::size_t kCommitBudget = 256 * 1024;
+  constexpr std::size_t kCommitBudget = 200 * 1024;  // a lower bound
   for (auto& [id, session] : sessions_) {
     if (bytes > kCommitBudget) session.watcher.allowance.coalesces_guests = true;
   }
@@ -261,29 +335,20 @@ void Model::fire(const std::vector<Trigger>& triggers, bool is_required) {
 }
 
 // These are the conditions in docs/explanation/security.md, "Unread watch events".
-void Model::update_allowance(Session& session) const {
-  const DomId domid = session.sender.domid;
-  Watcher& watcher = session.watcher;
-  const std::size_t limit = world_.conditions.has_small_limits ? kSmallEventLimit : 16U << 20;
-  const bool has_timed_out = domid != 0 && session.unread_us >= 19'000'000;
-  if (watcher.backlog() > 64 * 1024) watcher.allowance.coalesces_guests = true;
-  if (watcher.backlog() > limit || has_timed_out || world_.may_lack_memory(domid) ||
-      world_.has_ended(domid)) {
-    watcher.allowance.loses = true;
-  }
+std::int64_t Model::room_for_events(const Session& session) const {
+  if (world_.has_ended(session.sender.domid)) return 0;
+  return std::min(spare_memory(session), static_cast<std::int64_t>(event_limit(world_)));
 }
 
 void Model::on_event(ConnectionId id, const std::string& path, const std::string& token) {
-  Session& session = sessions_.at(id);
-  update_allowance(session);
-  session.watcher.check_event(path, token);
+  sessions_.at(id).watcher.check_event(path, token);
 }
 
 void Model::on_everything_read(ConnectionId id) {
   Session& session = sessions_.at(id);
-  if (session.watcher.backlog() != 0) update_allowance(session);
   session.watcher.check_nothing_is_missing();
-  session.unread_us = 0;
+  session.reply_bytes = 0;
+  session.stalled_us = 0;
   session.highest_memory_quota = world_.memory_limit(session.sender.domid);
 }
 

@@ -29,8 +29,11 @@ struct Session {
   Watcher watcher{};
   std::map<TxId, Transaction> transactions{};
   std::optional<Exchange> latest{};
+  /// The requests of the transactions that have failed in a row, since time last passed.
+  std::vector<std::vector<std::string>> conflicts{};
+  std::int64_t stalled_us = 0;  ///< since the daemon last wrote to the ring
   // Since the client last read everything:
-  std::int64_t unread_us = 0;
+  std::size_t reply_bytes = 0;
   std::size_t highest_memory_quota = UINT32_MAX;
 };
 
@@ -53,6 +56,7 @@ class Model {
   /// The daemon has finished a loop iteration, so a crash no longer repeats its events.
   void on_events_saved() { unsaved_triggers_.clear(); }
   void on_restart();
+  void on_ring_written(ConnectionId id) { sessions_.at(id).stalled_us = 0; }
   void on_started();
   /// The next daemon starts with only the tree. It may adopt the domains that are still running.
   void on_journal_lost();
@@ -77,12 +81,22 @@ class Model {
   Reply execute_watch(Session& session, const Reply& actual);
   Reply start_transaction(Session& session, const Reply& actual);
   Reply end_transaction(Session& session, const Reply& actual);
+  /// Checks that guests do not starve a privileged client, whose `failed` transaction conflicted.
+  void check_starvation(Session& session, const Transaction& failed);
   void commit(Commit commit, bool is_transaction, bool is_by_guest);
   void fire(const std::vector<Trigger>& triggers, bool is_required = true);
   /// Call this after a guest has increased the memory that is charged to `domid`.
   void check_memory(DomId domid) const;
-  /// Extends the session's Watcher::allowance to what its present state permits.
-  void update_allowance(Session& session) const;
+  /// Returns a lower bound on the part of the `memory` quota that is left for unread events.
+  [[nodiscard]] std::int64_t spare_memory(const Session& session) const;
+  /// Returns whether the daemon may refuse to charge `bytes` more to the session.
+  [[nodiscard]] bool may_refuse_memory(const Session& session, std::size_t bytes) const;
+  /// Returns whether a guest's write may take the owner of the node over its `memory` quota.
+  [[nodiscard]] bool may_refuse_write(const Caller& caller, const Operation& operation) const;
+  /// Returns the backlog up to which the session must receive every event.
+  [[nodiscard]] std::int64_t room_for_events(const Session& session) const;
+  /// Checks that the generation in a reply to DIRECTORY_PART identifies the list of children.
+  void check_generation(const std::string& path, const std::string& generation);
 
   // The domains' life cycle, and the privileged requests that drive it (model_domains.cc).
   Reply execute_privileged(const Request& request, const Reply& actual);
@@ -95,12 +109,14 @@ class Model {
   void on_removal(DomId domid);
   void set_target(DomId stub, DomId target);
   void on_quotas_changed();
-  void fire_special(const std::string& name, DomId domid);
+  void fire_special(const std::string& name, DomId domid, bool is_shutdown = false);
 
   World world_;
   config::QuotaSettings configured_quotas_;
   std::map<ConnectionId, Session> sessions_;
   std::vector<Trigger> unsaved_triggers_;
+  /// The children that each path had in each generation that a client has seen.
+  std::map<std::pair<std::string, std::string>, std::vector<std::string>> listings_;
   /// The commits of each domain that made dom0's transactions fail, since time last passed.
   std::map<Incarnation, std::set<std::size_t>> conflicts_caused_;
   std::set<std::pair<DomId, Incarnation>> incarnations_;  ///< all that the daemon has assigned

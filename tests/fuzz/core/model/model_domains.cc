@@ -128,7 +128,7 @@ void Model::on_state_change(const store::StateRecord& record) {
   } else if (const auto* removal = std::get_if<store::DomainRemoved>(&change)) {
     on_removal(removal->domid);
   } else if (const auto* shutdown = std::get_if<store::DomainShutdown>(&change)) {
-    if (shutdown->seen) fire_special("@releaseDomain", shutdown->domid);
+    if (shutdown->seen) fire_special("@releaseDomain", shutdown->domid, true);
   } else if (const auto* stub = std::get_if<store::DomainTarget>(&change);
              stub && !completes_request) {
     require(world_.has_ended(world_.domains.at(stub->domid).target), kLifetime,
@@ -145,8 +145,12 @@ void Model::on_state_change(const store::StateRecord& record) {
     }
   } else if (const auto* reset = std::get_if<store::ConnectionReset>(&change)) {
     const auto session = sessions_.find(reset->connection);
-    if (session != sessions_.end() && reset->connection != record.request.connection)
+    if (session == sessions_.end() || reset->connection == record.request.connection) return;
+    if (world_.domains.at(session->second.sender.domid).connection == reset->connection) {
       session->second = {.sender = session->second.sender};
+    } else {  // a closed socket can still read its last events
+      session->second.watcher.remove_all();
+    }
   }
 }
 
@@ -176,6 +180,13 @@ void Model::on_introduction(const store::DomainIntroduced& introduction) {
   Domain& domain = world_.domains.at(domid);
   domain.connection = introduction.connection;
   sessions_[domain.connection].sender = {.domid = domid, .features = domain.features};
+  // A RELEASE that has waited behind this INTRODUCE applies to the new domain.
+  for (const auto& [id, session] : sessions_) {
+    if (session.sender.domid == 0 && session.latest && !session.latest->reply &&
+        session.latest->request.type == MessageType::kRelease &&
+        session.latest->request.domid(0) == domid && domid != 0)
+      domain.is_released = true;
+  }
   if (domid != 0) fire_special("@introduceDomain", domid);
 }
 
@@ -250,10 +261,11 @@ void Model::on_removal(DomId domid) {
   if (was_introduced) fire_special("@releaseDomain", domid);
 }
 
-void Model::fire_special(const std::string& name, DomId domid) {
+void Model::fire_special(const std::string& name, DomId domid, bool is_shutdown) {
   const Perms& perms = world_.head.nodes().at(name).perms;
-  fire({{.path = name, .audience = {perms}},
-        {.path = fmt::format("{}/{}", name, domid), .audience = {perms}}});
+  // One plain event can stand for several shutdowns (D18).
+  fire({{.path = name, .audience = {perms}, .may_merge = is_shutdown},
+        {.path = fmt::format("{}/{}", name, domid), .audience = {perms}, .may_merge = false}});
 }
 
 }  // namespace vxs::fuzz

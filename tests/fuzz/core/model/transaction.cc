@@ -5,10 +5,17 @@
 namespace vxs::fuzz {
 namespace {
 
+/// Less than five seconds, because each loop iteration also takes time.
+constexpr std::int64_t kRebaseAgeUs = 4'000'000;
+
 bool writes_name(const Operation& operation) {
   return operation.kind == OperationKind::kWrite && !operation.value.empty() &&
          operation.path.starts_with("/local/domain/") && depth_of(operation.path) == 4 &&
          operation.path.ends_with("/name") && std::isdigit(operation.path[14]) != 0;
+}
+
+bool has_value(const Tree& tree, const Operation& write) {
+  return tree.nodes().contains(write.path) && tree.nodes().at(write.path).value == write.value;
 }
 
 }  // namespace
@@ -19,8 +26,9 @@ Transaction::Transaction(const World& world, DomId domid)
       start_(std::make_shared<Tree>(world.head)),
       start_commits_(world.commits.size()),
       state_(replay(world.head)),
+      base_age_us_(world.head_age_us),
       memory_quota_(world.quota(domid, Quota::kMemory)),
-      may_rebase_(world.conditions.has_small_limits) {}
+      may_rebase_(world.conditions.has_small_limits || base_age_us_ >= kRebaseAgeUs) {}
 
 Transaction::Replay Transaction::replay(const Tree& base) const {
   Replay result{.tree = base, .base_nodes = world_->usage(base, domid_).nodes};
@@ -51,6 +59,19 @@ bool Transaction::on_any_base(const std::function<bool(Replay&)>& holds) const {
     if (holds_on(base)) return true;
   }
   return false;
+}
+
+std::vector<std::string> Transaction::requests() const {
+  std::vector<std::string> requests;
+  for (const Entry& entry : log_)
+    requests.push_back(
+        fmt::format("{} {}", static_cast<int>(entry.operation.kind), entry.operation.path));
+  return requests;
+}
+
+void Transaction::pass_time(std::int64_t us) {
+  base_age_us_ += us;
+  if (base_age_us_ >= kRebaseAgeUs) may_rebase_ = true;
 }
 
 void Transaction::on_rights_changed() {
@@ -132,6 +153,11 @@ void Transaction::check_request(const Operation& operation, const Reply& reply) 
               .reply = is_refused ? world_->reply(state_.tree, caller, operation) : reply,
               .is_refused = true};  // so that the replays below do not apply it
   log_.push_back(std::move(entry));
+  for (std::string path = operation.path; path[0] == '/';
+       path = transactions::test::parent_of(path)) {
+    access_order_.push_back(path);
+    if (state_.tree.nodes().contains(path)) break;
+  }
   const bool is_at_limit = count_request(operation, is_refused);
 
   const Reply expected = expected_in(state_);
@@ -154,7 +180,7 @@ void Transaction::check_request(const Operation& operation, const Reply& reply) 
   constexpr std::int64_t kLarge = 32 * 1024;
   size_ += (depth_of(operation.path) + 2) * (std::ssize(operation.path) + 200) +
            std::ssize(operation.value);
-  if (domid_ != 0 && size_ >= kLarge) allow_rebase();
+  if (domid_ != 0 && size_ >= kLarge) may_rebase_ = true;
 }
 
 // --- the end -----------------------------------------------------------------
@@ -172,29 +198,44 @@ bool Transaction::gives_node_to_dead_domain() const {
 }
 
 bool Transaction::duplicates_name(const std::vector<Operation>& writes) const {
-  const auto& now = world_->head.nodes();
+  if (std::ranges::none_of(writes, writes_name)) return false;
+  Tree tree = *start_;
   for (const Commit& commit : concurrent_commits()) {
+    const Tree before = tree;
+    for (const Operation& write : commit.writes) tree.apply(commit.author, write);
     for (const Operation& other : commit.writes) {
-      const bool is_new_name = writes_name(other) && !start_->nodes().contains(other.path) &&
-                               now.contains(other.path) && now.at(other.path).value == other.value;
       const auto is_duplicate = [&](const Operation& own) {
         return writes_name(own) && own.value == other.value && own.path != other.path;
       };
-      if (commit.author.privileged && is_new_name && std::ranges::any_of(writes, is_duplicate))
+      if (commit.author.privileged && writes_name(other) && !has_value(before, other) &&
+          has_value(tree, other) && std::ranges::any_of(writes, is_duplicate))
         return true;
     }
   }
   return false;
 }
 
-std::vector<Operation> Transaction::check_commit() const {
+bool Transaction::shares_name(const std::vector<Operation>& writes) const {
+  return duplicates_name(writes) || std::ranges::any_of(writes, [this](const Operation& own) {
+           return writes_name(own) &&
+                  std::ranges::any_of(world_->head.nodes(), [&own](const auto& node) {
+                    return node.first != own.path && node.first.ends_with("/name") &&
+                           node.second.value == own.value;
+                  });
+         });
+}
+
+Commit Transaction::check_commit() const {
   Replay merged = replay(world_->head);
   require(!merged.differs, kMerge, "a transaction of dom{} commits despite a conflict", domid_);
-  require(domid_ != 0 || may_rebase_ || !duplicates_name(merged.writes), kMerge,
+  require(domid_ != 0 || has_restarted_ || !duplicates_name(merged.writes), kMerge,
           "two transactions give the same name to different domains");
   require(!gives_node_to_dead_domain(), kLifetime, "a commit gives a node to a dead domain");
   require(!exceeds_node_count(merged), kQuota, "a commit of dom{} exceeds its nodes", domid_);
-  return std::move(merged.writes);
+  const bool is_order_known = !may_rebase_ && refusals_ == 0;
+  return {.author = world_->caller(domid_),
+          .writes = std::move(merged.writes),
+          .accessed = is_order_known ? access_order_ : std::vector<std::string>()};
 }
 
 void Transaction::check_no_commit(const Reply& reply) const {
@@ -210,7 +251,10 @@ void Transaction::check_no_commit(const Reply& reply) const {
   if (reply == kOk) {
     is_correct = on_any_base(is_empty) || (merged.writes.empty() && !merged.differs);
   } else if (reply == "EAGAIN") {
-    const bool may_duplicate_name = domid_ == 0 && std::ranges::any_of(merged.writes, writes_name);
+    // A restart loses the record of who gave which name.
+    const bool may_duplicate_name =
+        domid_ == 0 &&
+        (has_restarted_ ? shares_name(merged.writes) : duplicates_name(merged.writes));
     is_correct = conflicts(merged) || gives_node_to_dead_domain() || may_duplicate_name ||
                  have_rights_changed_ || may_outgrow_quotas() || on_any_base(conflicts);
     if (!may_rebase_ && replay(*start_).writes.empty()) is_correct = false;

@@ -20,17 +20,22 @@ class Transaction {
   Transaction(const World& world, DomId domid);
 
   void check_request(const Operation& operation, const Reply& reply);
-  /// Checks a commit that changed the head, and returns the writes that it must have made.
-  [[nodiscard]] std::vector<Operation> check_commit() const;
+  /// Checks a commit that changed the head, and returns what it must have done.
+  [[nodiscard]] Commit check_commit() const;
   /// Checks the reply to a commit that did not change the head.
   void check_no_commit(const Reply& reply) const;
 
-  /// Call this when time has passed or the daemon has restarted.
-  void allow_rebase() { may_rebase_ = true; }
+  void pass_time(std::int64_t us);
+  void on_restart() { may_rebase_ = has_restarted_ = true; }
   /// Call this when a stub domain's target has changed.
   void on_rights_changed();
   /// A lower bound on the memory that the daemon needs for the transaction.
   [[nodiscard]] std::int64_t bytes() const { return bytes_; }
+
+  /// The type and the path of each request.
+  [[nodiscard]] std::vector<std::string> requests() const;
+  /// Whether the client had no other transaction at the start, and three had just failed.
+  bool is_guarded = false;
 
   [[nodiscard]] std::span<const Commit> concurrent_commits() const {
     return std::span(world_->commits).subspan(start_commits_);
@@ -66,6 +71,8 @@ class Transaction {
   [[nodiscard]] bool gives_node_to_dead_domain() const;
   /// Returns whether one of `writes` gives a domain a name that another has been given meanwhile.
   [[nodiscard]] bool duplicates_name(const std::vector<Operation>& writes) const;
+  /// Like duplicates_name(), but also if the other domain had the name before.
+  [[nodiscard]] bool shares_name(const std::vector<Operation>& writes) const;
 
   const World* world_;
   DomId domid_;
@@ -75,10 +82,13 @@ class Transaction {
   Replay state_;                    ///< the latest replay that explained a reply
   std::set<std::string> accessed_;  ///< by the requests that were not refused
   std::size_t refusals_ = 0;
+  std::vector<std::string> access_order_;
+  std::int64_t base_age_us_;
   std::int64_t bytes_ = 0;
   std::int64_t size_ = 0;       ///< an upper bound on the size of the log in the daemon
   std::uint32_t memory_quota_;  ///< at the start
   bool may_rebase_;
+  bool has_restarted_ = false;
   bool have_rights_changed_ = false;
   bool may_be_poisoned_ = false;  ///< by exceeding `transaction-nodes`
 };

@@ -67,6 +67,8 @@ struct Domain {
 struct Commit {
   Caller author;
   std::vector<Operation> writes;
+  /// For a transaction, the nodes in the order of their first access. Empty if that is unknown.
+  std::vector<std::string> accessed{};
 };
 
 struct Usage {
@@ -100,7 +102,7 @@ struct World {
     if (domid == 0 || !is_introduced(domid)) return false;
     return quota(domid, which) != 0 && std::cmp_greater(value, quota(domid, which));
   }
-  /// The model does not predict the memory of transactions and queues to the byte. This returns
+  /// The model does not predict the memory of transactions to the byte. This returns
   /// false only if all traffic so far would fit into the guest's quota several times.
   [[nodiscard]] bool may_lack_memory(DomId domid) const;
   [[nodiscard]] bool any_may_lack_memory() const;
@@ -116,6 +118,7 @@ struct World {
   std::map<DomId, Domain> domains;
   config::QuotaSettings global_quotas;
   std::size_t traffic = 0;  ///< see may_lack_memory()
+  std::int64_t head_age_us = 0;
 };
 
 /// Returns the number of components of an absolute path.
