@@ -255,8 +255,12 @@ void Transaction::check_no_commit(const Reply& reply) const {
     const bool may_duplicate_name =
         domid_ == 0 &&
         (has_restarted_ ? shares_name(merged.writes) : duplicates_name(merged.writes));
-    is_correct = conflicts(merged) || gives_node_to_dead_domain() || may_duplicate_name ||
-                 have_rights_changed_ || may_outgrow_quotas() || on_any_base(conflicts);
+    // The daemon does not replay a guest's huge log at once if the head changes during four
+    // rebases.
+    const bool is_outrun = domid_ != 0 && size_ > 256 * 1024 && concurrent_commits().size() > 4;
+    is_correct = is_outrun || conflicts(merged) || gives_node_to_dead_domain() ||
+                 may_duplicate_name || have_rights_changed_ || may_outgrow_quotas() ||
+                 on_any_base(conflicts);
     if (!may_rebase_ && replay(*start_).writes.empty()) is_correct = false;
   } else if (reply == "ENOSPC") {
     is_correct = exceeds_node_count(merged) || merged.has_large_node;
