@@ -185,6 +185,7 @@ vxs_library(vxs_history_writer
     history/retention/retention.cc
     history/writer/change_formatter.cc
     history/writer/commit_writer.cc
+    history/writer/deferred_changes.cc
     history/writer/device_changes.cc
     history/writer/history_quota.cc
     history/writer/history_writer.cc
@@ -196,4 +197,5 @@ vxs_library(vxs_history_writer
     history/writer/squash_policy.cc
     history/writer/watch_log_writer.cc
     history/writer/watch_recorder.cc
+    history/writer/working_tree.cc
   LINK vxs_history)

@@ -5,7 +5,7 @@
 namespace vxs::store {
 
 void PendingSquash::add(const MessageParts& parts, std::string_view author, const Payer& payer,
-                        std::uint64_t cost) {
+                        std::uint64_t weight) {
   assert(parts.kind == MessageKind::kOrdinary);
   if (empty()) {
     first_message_ = make_message(parts);
@@ -36,7 +36,7 @@ void PendingSquash::add(const MessageParts& parts, std::string_view author, cons
   last_seq_ = parts.seq;
   time_us_ = parts.time_us;
   payers_.push_back(payer);
-  costs_.push_back(cost);
+  weights_.push_back(weight);
   ++count_;
 }
 
@@ -55,7 +55,7 @@ void PendingSquash::clear() {
   paths_.clear();
   changes_.clear();
   payers_.clear();
-  costs_.clear();
+  weights_.clear();
   lines_.clear();
   count_ = 0;
   single_domain_ = true;

@@ -21,9 +21,9 @@ class PendingSquash {
   [[nodiscard]] bool is_full() const noexcept { return lines_.size() >= kMaxBytes; }
   /// The Git author of all records, or "" if they have several.
   [[nodiscard]] const std::string& author() const noexcept { return author_; }
-  /// The payer and the relative cost of each record, used to charge the history quotas.
+  /// The payer of each record, and its estimated share of the cost of the commit.
   [[nodiscard]] std::span<const Payer> payers() const noexcept { return payers_; }
-  [[nodiscard]] std::span<const std::uint64_t> costs() const noexcept { return costs_; }
+  [[nodiscard]] std::span<const std::uint64_t> weights() const noexcept { return weights_; }
   /// The sequence number and time of the last record.
   [[nodiscard]] Seq seq() const noexcept { return last_seq_; }
   [[nodiscard]] std::int64_t time_us() const noexcept { return time_us_; }
@@ -31,7 +31,7 @@ class PendingSquash {
   /// Adds a record whose changes have already been applied to the tree. The arguments are copied.
   /// REQUIRES: parts.kind == kOrdinary.
   void add(const MessageParts& parts, std::string_view author, const Payer& payer,
-           std::uint64_t cost);
+           std::uint64_t weight);
   /// The message fields of the first record, with the changes of all records. The result, including
   /// its `changes`, is valid until the next add() or clear().
   [[nodiscard]] const MessageParts& parts() const noexcept { return parts_; }
@@ -45,7 +45,7 @@ class PendingSquash {
   std::deque<std::string> paths_;
   std::vector<FormattedChange> changes_;
   std::vector<Payer> payers_;
-  std::vector<std::uint64_t> costs_;
+  std::vector<std::uint64_t> weights_;
   std::string first_message_;  // used if no other record follows
   std::string lines_;          // the Record and Request lines
   std::size_t count_ = 0;
