@@ -193,7 +193,7 @@ Result<std::string> Repository::object(const ObjectId& id, git_object_t type) co
   std::string bytes(static_cast<const char*>(git_odb_object_data(raw)), git_odb_object_size(raw));
   // Only objects with forged IDs can form a cycle, which would make a walk endless.
   const bool is_verified =
-      type == GIT_OBJECT_COMMIT || (type == GIT_OBJECT_TREE && (is_copy_ || !trusts_index()));
+      type == GIT_OBJECT_COMMIT || (type == GIT_OBJECT_TREE && (is_saved_ || !trusts_index()));
   if (is_verified && ObjectHasher().hash(static_cast<ObjectType>(type), bytes) != id) {
     return io_error(fmt::format("cannot read {} {} in {}: object hash mismatch", type_name(type),
                                 id.hex(), path_));

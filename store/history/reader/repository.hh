@@ -32,20 +32,20 @@ struct GitRefName {
 
 class Repository {
  public:
-  /// Object IDs do not cover the index, so the author of a copy can make it hide commits.
+  /// Object IDs do not cover the index, so the index of a saved history can hide commits.
   enum class Index : std::uint8_t { kIgnored, kTrusted };
 
   /// Opens the bare repository at `path`. Its `config` file is never read, because the repository
-  /// may be an untrusted copy and a Git configuration can name programs to run. Errors: kIo
+  /// may come from anywhere and a Git configuration can name programs to run. Errors: kIo
   /// (missing, not a repository, permission denied, or an unsupported layout or Git format).
   [[nodiscard]] static Result<Repository> open(const std::string& path,
                                                Index index = Index::kIgnored);
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
   [[nodiscard]] bool trusts_index() const noexcept { return index_ == Index::kTrusted; }
-  /// No daemon writes to a copy, so relative times count from its end; see parse_revision().
-  void mark_as_copy() noexcept { is_copy_ = true; }
-  [[nodiscard]] bool is_copy() const noexcept { return is_copy_; }
+  /// No daemon writes to a saved history, so relative times count from its end (parse_revision()).
+  void mark_as_saved() noexcept { is_saved_ = true; }
+  [[nodiscard]] bool is_saved() const noexcept { return is_saved_; }
   /// Sets the function that report_end() calls, for a history that may lack later changes.
   using EndReporter = void (*)(std::int64_t end_us);
   void set_end_reporter(EndReporter reporter) noexcept { end_reporter_ = reporter; }
@@ -107,7 +107,7 @@ class Repository {
 
   std::string path_;
   Index index_ = Index::kIgnored;
-  bool is_copy_ = false;
+  bool is_saved_ = false;
   mutable EndReporter end_reporter_ = nullptr;
   AmbiguityHandler ambiguity_handler_;
   GapReporter gap_reporter_;

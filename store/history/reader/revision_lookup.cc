@@ -125,7 +125,7 @@ Result<Revision> parse_base_revision(const Repository& repository, std::string_v
       head_us = time_reached(repository, newest).value_or(newest.time_us);
     }
     if (head && head->source().has_times() &&
-        (head->source().is_ingested() || repository.is_copy())) {
+        (head->source().is_ingested() || repository.is_saved())) {
       revision = parse_simple_revision(text, head_us / kSecondUs);
     }
     if (head && revision && revision->from_us > head_us) {

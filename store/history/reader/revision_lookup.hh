@@ -25,7 +25,7 @@ namespace vxs::store::reader {
 
 /// Parses any revision: the forms of parse_simple_revision() or the name of a pin, followed by any
 /// number of Git's ancestry suffixes (^, ^N, ~, ~N). Pins and ancestors are returned as commit IDs.
-/// Calls Repository::report_end() for a time after the newest commit. In a copy or an ingested
+/// Calls Repository::report_end() for a time after the newest commit. In a saved or ingested
 /// log, ages and times without a date are relative to that commit.
 /// Errors: kInvalid (invalid syntax or unknown pin), kNotFound (no such ancestor), kIo.
 [[nodiscard]] Result<Revision> parse_revision(const Repository& repository, std::string_view text);

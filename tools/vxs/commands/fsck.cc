@@ -147,7 +147,7 @@ int run(Context& context, const FsckOptions& options) {
   ProblemReporter reporter(context, *location);
   // A clone has no journal.
   bool has_journal = false;
-  if (!context.common.names_copy() || !context.common.state_dir.empty() ||
+  if (!context.common.names_other_history() || !context.common.state_dir.empty() ||
       !options.journal_dir.empty()) {
     const auto checked =
         select_journal_dir(context, *location, options).and_then([&](const std::string& directory) {

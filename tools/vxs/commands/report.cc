@@ -134,7 +134,7 @@ class ReportWriter {
       return rejected(fmt::format("cannot write {}: it already exists", path_),
                       fmt::format("add '-o {}' to replace it, or choose another name", path_));
     }
-    const bool describes_host = !context_.common.names_copy();
+    const bool describes_host = !context_.common.names_other_history();
     if (auto read = read_history(); !read) {
       // A fault of the history is itself worth reporting.
       const Error::Kind kind = read.error().kind;

@@ -412,7 +412,7 @@ Json problems_json(const std::vector<Problem>& problems) {
 }
 
 int run(Context& context, const StatusOptions& options) {
-  if (options.history || context.common.names_copy()) {
+  if (options.history || context.common.names_other_history()) {
     const auto printed =
         options.history ? print_history_status(context) : print_repository_status(context, options);
     return printed ? kExitOk : report(context, printed.error());

@@ -75,7 +75,7 @@ Result<void> print_daemon_view(Context& context, const TopOptions& options) {
 
 /// Prints the first table of the overview, if a daemon provides it.
 void print_overview_requests(Context& context, const TopOptions& options) {
-  if (context.common.names_copy()) return;
+  if (context.common.names_other_history()) return;
   const auto printed =
       print_top_requests(context, AuthorFilter(options.selection.by), options.rows());
   if (printed && !context.json()) context.out.write("\n");

@@ -321,7 +321,7 @@ Result<void> list_recorded_watches(Context& context, const WatchesOptions& optio
 
 int run(Context& context, const WatchesOptions& options) {
   if (!options.path.empty() && options.author.empty() && options.revision.empty() && !options.all &&
-      !context.common.names_copy()) {
+      !context.common.names_other_history()) {
     return list_live_watches(context, options);
   }
   const auto result = list_recorded_watches(context, options);

@@ -60,7 +60,7 @@ std::vector<std::string> subprocess_args(CommonOptions common) {
 /// therefore no runtime directory. A private daemon usually runs on a workstation too.
 std::string default_listen_address(const CommonOptions& common, const Location& location) {
   const bool is_host =
-      !common.names_copy() && location.runtime_dir == config::kHostRuntimeDirectory;
+      !common.names_other_history() && location.runtime_dir == config::kHostRuntimeDirectory;
   return is_host ? location.runtime_dir + "/web.socket" : "127.0.0.1:0";
 }
 

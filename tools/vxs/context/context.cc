@@ -109,8 +109,9 @@ Result<reader::Repository> open_repository(const std::string& path,
 
 Result<reader::Repository> open_history(const Context& context, bool* is_current) {
   const auto location = VXS_TRY(context.source.location());
-  const auto member = context.common.names_copy() ? std::nullopt : read_ha_member(location.socket);
-  bool is_copy = false, is_synced = false;
+  const auto member =
+      context.common.names_other_history() ? std::nullopt : read_ha_member(location.socket);
+  bool is_saved = false, is_synced = false;
   if (member && !member->is_serving() && store::read_copy_record(location.history_dir)) {
     const auto copy = HistoryCopy::read(
         config::runtime_directory(std::filesystem::path(location.socket).parent_path()),
@@ -127,7 +128,7 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
     print_warning("recent changes may be missing", result.error());
   } else {
     is_synced = *result;
-    is_copy = !*result && (!location.is_own_history || !context.common.state_dir.empty());
+    is_saved = !*result && (!location.is_own_history || !context.common.state_dir.empty());
   }
   // libgit2's SHA-1 is too slow for a walk over 100,000 commits. See Repository::object().
   git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0);
@@ -142,12 +143,12 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   git_libgit2_opts(GIT_OPT_SET_MWINDOW_FILE_LIMIT, std::size_t{512});
   using Index = reader::Repository::Index;
   // This machine has built the index of a pool's copy. Its age is known, and main() reports it.
-  const bool is_followed = context.source.copy().has_value();
-  const bool is_trusted = location.is_own_history || is_followed || context.common.trust_index;
+  const bool is_copy = context.source.copy().has_value();
+  const bool is_trusted = location.is_own_history || is_copy || context.common.trust_index;
   auto repository =
       open_repository(location.history_dir, is_trusted ? Index::kTrusted : Index::kIgnored);
-  if (repository && is_copy && !is_followed) repository->mark_as_copy();
-  if (repository && !is_synced && !is_followed) repository->set_end_reporter(note_history_end);
+  if (repository && is_saved && !is_copy) repository->mark_as_saved();
+  if (repository && !is_synced && !is_copy) repository->set_end_reporter(note_history_end);
   if (is_current != nullptr) *is_current = is_synced;
   if (!repository) return repository;
   if (const std::string limits = is_synced ? "" : describe_report(*repository); !limits.empty())

@@ -16,7 +16,7 @@ inline constexpr std::chrono::milliseconds kSyncTimeout{2000};
 [[nodiscard]] bool is_same_directory(const std::string& first, const std::string& second);
 
 /// Returns the socket that the daemon records in `repository` and removes on a clean shutdown, or
-/// "" if there is no such record or the repository is a copy.
+/// "" if there is no such record or the repository is a saved history.
 [[nodiscard]] std::string find_daemon_socket(const std::string& repository);
 
 /// Waits until `repository` contains every change that the daemon at `socket` had acknowledged when

@@ -101,7 +101,7 @@ Result<config::Config> read_configuration(const CommonOptions& common, InvalidFi
   return config;
 }
 
-/// Fails if a copy has a file that could block a reader, libgit2 or Git, or supply endless data.
+/// Fails if a history has a file that could block a reader, libgit2 or Git, or supply endless data.
 Result<void> check_plain_files(const std::string& repository) {
   namespace fs = std::filesystem;
   std::error_code ignored;  // The daemon may delete files, and readers report other errors.
@@ -215,7 +215,7 @@ Result<Location> Source::locate(StateDirAccess access, const Result<client::Stat
     reported_history = read_text(config::history_path_file(config.socket_path)).value_or("");
   } else if (access == StateDirAccess::kAllow &&
              (!common_.state_dir.empty() || is_default_ha_socket(config.socket_path))) {
-    // Prefer a history in that directory, which may be a copy, to this host's history in memory.
+    // Prefer a history in that directory, which may be saved, to this host's history in memory.
     const auto storage = std::exchange(config.history_storage, config::HistoryStorage::kDisk);
     if (!std::filesystem::exists(config.history_dir(), ignored)) config.history_storage = storage;
   }

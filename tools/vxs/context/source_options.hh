@@ -56,8 +56,8 @@ struct CommonOptions {
   std::map<std::string, Subject, std::less<>> subjects;
 
   /// Whether this host's daemon, journal and health are unrelated to the selected history.
-  [[nodiscard]] bool names_copy() const { return !repository.empty() || !host.empty(); }
-  [[nodiscard]] bool names_history() const { return names_copy() || !state_dir.empty(); }
+  [[nodiscard]] bool names_other_history() const { return !repository.empty() || !host.empty(); }
+  [[nodiscard]] bool names_history() const { return names_other_history() || !state_dir.empty(); }
   [[nodiscard]] bool names_source() const { return names_history() || !config.empty(); }
 };
 

@@ -90,12 +90,12 @@ Result<Investigator> Investigator::open(const Context& context,
   const auto newest = VXS_TRY(reader::read_commit_head(repository, main));
   std::int64_t end_us = VXS_TRY(reader::time_reached(repository, newest));
   if (const auto& copy = context.source.copy()) end_us = std::max(end_us, copy->end_us());
-  // The user of --repository knows that the history may be a copy.
-  const bool is_copy = !common.repository.empty();
+  // The user of --repository knows that the history may be a saved one.
+  const bool is_saved = !common.repository.empty();
   const std::int64_t now_us = unix_time_us();
   const auto at_end = [&] {
     const auto live = is_current ? find_live_domains(context) : LiveDomains();
-    if (is_copy) return Investigator(common, repository, newest, end_us, live);
+    if (is_saved) return Investigator(common, repository, newest, end_us, live);
     if (is_current) return Investigator(common, repository, newest, std::max(end_us, now_us), live);
     repository.report_end(end_us);
     return Investigator(common, repository, newest, end_us);
@@ -106,7 +106,7 @@ Result<Investigator> Investigator::open(const Context& context,
   const auto head = VXS_TRY(reader::read_commit_head(repository, id));
   const bool is_time = parsed.kind == reader::Revision::Kind::kTime;
   const bool is_unrecorded = is_time && parsed.from_us > end_us && !is_current;
-  if (parsed.kind == reader::Revision::Kind::kHead || (is_unrecorded && !is_copy)) return at_end();
+  if (parsed.kind == reader::Revision::Kind::kHead || (is_unrecorded && !is_saved)) return at_end();
   const std::int64_t head_us = VXS_TRY(reader::time_reached(repository, head));
   return Investigator(common, repository, head, std::max(head_us, is_time ? parsed.from_us : 0));
 }
