@@ -11,7 +11,7 @@ namespace {
 
 using vxs::fuzz::check;
 using namespace vxs::store;
-using namespace vxs::store::copies;
+using namespace vxs::replication::copy_worker;
 
 /// The follower uses these names as paths in its repository.
 void check_ref_names(const NamedCommits& refs) {

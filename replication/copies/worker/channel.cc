@@ -9,7 +9,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 
-namespace vxs::store::copies {
+namespace vxs::replication::copy_worker {
 
 namespace {
 
@@ -131,4 +131,4 @@ Result<void> Channel::receive_pack(EnvFile& file, std::uint64_t max_bytes) {
   }
 }
 
-}  // namespace vxs::store::copies
+}  // namespace vxs::replication::copy_worker

@@ -10,7 +10,7 @@
 #include "store/base/env.hh"
 #include "store/base/result.hh"
 
-namespace vxs::store::copies {
+namespace vxs::replication::copy_worker {
 
 /// Lines of the form "KEY VALUE". A key can repeat, and readers ignore unknown keys.
 struct Fields {
@@ -59,4 +59,4 @@ class Channel {
   std::string raw_;
 };
 
-}  // namespace vxs::store::copies
+}  // namespace vxs::replication::copy_worker

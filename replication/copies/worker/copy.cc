@@ -17,7 +17,7 @@
 #include "store/history/reader/secret_scan.hh"
 #include "store/history/writer/redaction_rules.hh"
 
-namespace vxs::store::copies {
+namespace vxs::replication::copy_worker {
 
 namespace {
 
@@ -31,8 +31,8 @@ constexpr const char* kUnfinishedCopy = "/vxenstored/earlier/unfinished";
 
 std::uint64_t earlier_bytes(const std::string& repository) {
   std::uint64_t bytes = 0;
-  for (const std::string& path : earlier_copies(repository))
-    bytes += read_copy_record(path).value_or(CopyRecord()).bytes;
+  for (const std::string& path : store::earlier_copies(repository))
+    bytes += store::read_copy_record(path).value_or(store::CopyRecord()).bytes;
   return bytes;
 }
 
@@ -53,7 +53,7 @@ Result<void> link_tree(Env& env, const std::string& from, const std::string& to)
   VXS_TRY(env.make_directories(to));
   for (const std::string& name : *names) {
     const std::string path = fmt::format("{}/{}", from, name);
-    if (!path.ends_with(kEarlierCopiesDirectory))
+    if (!path.ends_with(store::kEarlierCopiesDirectory))
       VXS_TRY(link_tree(env, path, fmt::format("{}/{}", to, name)));
   }
   return env.sync_directory(to);
@@ -62,28 +62,28 @@ Result<void> link_tree(Env& env, const std::string& from, const std::string& to)
 }  // namespace
 
 Result<void> Copy::open(const std::string& host) {
-  VXS_TRY(files_.prepare(history_repository_setup(host, std::string(version()))));
+  VXS_TRY(files_.prepare(store::history_repository_setup(host, std::string(version()))));
   VXS_TRY(remove_tree(files_.path() + kUnfinishedCopy));
-  record_ = read_copy_record(files_.path()).value_or(CopyRecord());
+  record_ = store::read_copy_record(files_.path()).value_or(store::CopyRecord());
   progress_ = Progress::read(files_);
-  for (const std::string_view name : kStateFiles) {
+  for (const std::string_view name : store::kStateFiles) {
     const std::string path = fmt::format("vxenstored/{}", name);
     const CheckedContents file = VXS_TRY(files_.read_checked(path));
     if (file.is_corrupt()) record_.stamps.clear();
     if (file.is_corrupt() || name == "socket") VXS_TRY(files_.remove(path));
   }
-  if (files_.env().read_file(files_.path() + "/HEAD") != RepositoryFiles::kHeadContents)
-    VXS_TRY(files_.replace_file("HEAD", RepositoryFiles::kHeadContents));
+  if (files_.env().read_file(files_.path() + "/HEAD") != store::RepositoryFiles::kHeadContents)
+    VXS_TRY(files_.replace_file("HEAD", store::RepositoryFiles::kHeadContents));
   clock_ = VXS_TRY(read_clock(files_));
-  ObjectStore objects = VXS_TRY(ObjectStore::open(files_.path()));
-  objects_ = std::make_unique<ObjectStore>(std::move(objects));
-  compactor_ = std::make_unique<PackCompactor>(files_, *objects_);
-  set_ = std::make_unique<EpochSet>(files_, *objects_, *compactor_, removed_pins_, nullptr);
+  store::ObjectStore objects = VXS_TRY(store::ObjectStore::open(files_.path()));
+  objects_ = std::make_unique<store::ObjectStore>(std::move(objects));
+  compactor_ = std::make_unique<store::PackCompactor>(files_, *objects_);
+  set_ = std::make_unique<store::EpochSet>(files_, *objects_, *compactor_, removed_pins_, nullptr);
   VXS_TRY(compactor_->open());
   VXS_TRY(set_->open());
   VXS_TRY(load_epochs());
   EpochNumbers found = fingerprints();
-  for (const Epoch& epoch : std::vector(epochs_)) {
+  for (const store::Epoch& epoch : std::vector(epochs_)) {
     if (progress_.fingerprints[epoch.number] == found[epoch.number]) continue;
     record_.stamps.clear();
     VXS_TRY(verify(epoch.number));
@@ -93,24 +93,24 @@ Result<void> Copy::open(const std::string& host) {
 
 Result<void> Copy::load_epochs() {
   // Unlike the EpochSet's, these dates are not extended, so saving them changes nothing.
-  epochs_ = VXS_TRY(read_epochs(files_));
+  epochs_ = VXS_TRY(store::read_epochs(files_));
   if (epochs_.empty()) return damaged("cannot read the list of epochs");
   head_ = VXS_TRY(read_head(files_));
   const auto end = boundary_at(*objects_, head_.heads);
   if (!end && end.error().kind != Error::Kind::kDamaged) return tl::unexpected(end.error());
-  epochs_.back().end = end.value_or(EpochBoundary());
+  epochs_.back().end = end.value_or(store::EpochBoundary());
   epochs_.back().is_set_aside = !end || epochs_.back().awaits_snapshot();
-  std::vector<Epoch> intact = epochs_;
-  std::erase_if(intact, [](const Epoch& epoch) { return epoch.is_set_aside; });
+  std::vector<store::Epoch> intact = epochs_;
+  std::erase_if(intact, [](const store::Epoch& epoch) { return epoch.is_set_aside; });
   if (epochs_.size() == 1 && compactor_->packs().empty() &&
-      files_.read_ref(RepositoryFiles::kMain) == ObjectId{})
+      files_.read_ref(store::RepositoryFiles::kMain) == store::ObjectId{})
     epochs_.clear();
   return set_epochs(std::move(intact));
 }
 
 EpochNumbers Copy::fingerprints() {
   EpochNumbers sums;
-  for (const PackCompactor::Pack& pack : compactor_->packs()) {
+  for (const store::PackCompactor::Pack& pack : compactor_->packs()) {
     const bool is_adopted = !epochs_.empty() && epochs_.front().owns(pack.epoch);
     for (const char* suffix : {".pack", ".idx"}) {
       struct stat status {};
@@ -127,7 +127,7 @@ EpochNumbers Copy::fingerprints() {
 
 EpochNumbers Copy::sizes() {
   EpochNumbers sizes = index_sizes(files_);
-  for (const Epoch& epoch : epochs_) sizes[epoch.number] += set_->bytes(epoch);
+  for (const store::Epoch& epoch : epochs_) sizes[epoch.number] += set_->bytes(epoch);
   return sizes;
 }
 
@@ -141,13 +141,14 @@ std::uint64_t Copy::own_allowance() {
   return record_.max_bytes - std::min(record_.max_bytes / 2, earlier_bytes(files_.path()));
 }
 
-Result<void> Copy::add_pack(const std::string& stem, EpochNumber epoch) {
-  FinishedPack pack;
+Result<void> Copy::add_pack(const std::string& stem, store::EpochNumber epoch) {
+  store::FinishedPack pack;
   pack.index = VXS_TRY(files_.env().read_file(stem + ".idx"));
-  if (pack.index.size() < 2 * ObjectId::kSize) return damaged("invalid index of a fetched pack");
+  if (pack.index.size() < 2 * store::ObjectId::kSize)
+    return damaged("invalid index of a fetched pack");
   pack.pack.spool_path = stem + ".pack";
-  pack.pack.checksum = ObjectId::from_raw(
-      std::string_view(pack.index).substr(pack.index.size() - 2 * ObjectId::kSize));
+  pack.pack.checksum = store::ObjectId::from_raw(
+      std::string_view(pack.index).substr(pack.index.size() - 2 * store::ObjectId::kSize));
   return compactor_->import_pack(pack, epoch);
 }
 
@@ -162,7 +163,7 @@ Result<void> Copy::with_staging(const std::function<Result<void>(Copy&)>& work) 
 }
 
 Result<void> Copy::take_objects(Copy& staging) {
-  for (const PackCompactor::Pack& pack : staging.compactor_->packs())
+  for (const store::PackCompactor::Pack& pack : staging.compactor_->packs())
     VXS_TRY(add_pack(staging.files_.path() + "/objects/pack/" + pack.name, pack.epoch));
   progress_.unindexed += staging.progress_.unindexed;
   // An adopted epoch can have holes.
@@ -170,11 +171,11 @@ Result<void> Copy::take_objects(Copy& staging) {
   auto added = VXS_TRY(staging.files_.read_shallow());
   shallow.merge(added);
   VXS_TRY(files_.write_shallow(shallow));
-  for (const BranchIndex branch : kBranches) {
-    const std::string prefix = epoch_ref_prefix(branch);
+  for (const store::BranchIndex branch : store::kBranches) {
+    const std::string prefix = store::epoch_ref_prefix(branch);
     const auto names = VXS_TRY(staging.files_.ref_names(prefix));
     for (const std::string& name : names) {
-      const ObjectId id = VXS_TRY(staging.files_.read_ref(prefix + name));
+      const store::ObjectId id = VXS_TRY(staging.files_.read_ref(prefix + name));
       VXS_TRY(files_.write_ref(prefix + name, id));
     }
   }
@@ -182,20 +183,21 @@ Result<void> Copy::take_objects(Copy& staging) {
 }
 
 Result<void> Copy::remove_index_files(
-    const std::function<bool(EpochNumber, std::uint64_t)>& is_selected) {
-  const std::string directory = std::string(kIndexDirectory) + '/';
+    const std::function<bool(store::EpochNumber, std::uint64_t)>& is_selected) {
+  const std::string directory = std::string(store::kIndexDirectory) + '/';
   const auto names = VXS_TRY(files_.list(directory));
   for (const std::string& name : names) {
-    if (is_selected(parse_epoch_file(name).epoch, files_.file_size(directory + name).value_or(0)))
+    if (is_selected(store::parse_epoch_file(name).epoch,
+                    files_.file_size(directory + name).value_or(0)))
       VXS_TRY(files_.remove(directory + name));
   }
   return {};
 }
 
-Result<void> Copy::set_epochs(std::vector<Epoch> epochs, const RecordedHead& head) {
-  const EpochBoundary end = epochs.empty() ? EpochBoundary() : epochs.back().end;
-  const auto is_lost = [&epochs](const Epoch& old) {
-    const Epoch* kept = find_epoch(epochs, old.number);
+Result<void> Copy::set_epochs(std::vector<store::Epoch> epochs, const store::RecordedHead& head) {
+  const store::EpochBoundary end = epochs.empty() ? store::EpochBoundary() : epochs.back().end;
+  const auto is_lost = [&epochs](const store::Epoch& old) {
+    const store::Epoch* kept = find_epoch(epochs, old.number);
     return kept == nullptr || kept->end.seq < old.end.seq;
   };
   if (!epochs_.empty() && is_lost(epochs_.back())) {
@@ -206,10 +208,11 @@ Result<void> Copy::set_epochs(std::vector<Epoch> epochs, const RecordedHead& hea
     record_.is_complete = false;
     record_.stamps.clear();
     ++record_.updated_us;
-    (void)files_.write_state(kCopyRecordFile, record_.format());  // The disk may be full.
+    (void)files_.write_state(store::kCopyRecordFile, record_.format());  // The disk may be full.
   }
-  VXS_TRY(remove_index_files(
-      [&](EpochNumber number, std::uint64_t) { return find_epoch(epochs, number) == nullptr; }));
+  VXS_TRY(remove_index_files([&](store::EpochNumber number, std::uint64_t) {
+    return find_epoch(epochs, number) == nullptr;
+  }));
   if (head.heads == end.heads) head_ = head;
   if (head_.heads != end.heads) head_ = {end.heads};
   head_.seq = std::max(head_.seq, end.seq);
@@ -219,11 +222,11 @@ Result<void> Copy::set_epochs(std::vector<Epoch> epochs, const RecordedHead& hea
   return set_->replace(std::move(epochs), head_);
 }
 
-Result<void> Copy::set_missing(std::span<const MissingPeriod> periods) {
-  std::vector<MissingPeriod> remaining;
-  for (MissingPeriod period : periods) {
-    for (const Epoch& epoch : epochs_) {
-      if (period.cause != LossCause::kNotCopied || epoch.end.seq < period.first ||
+Result<void> Copy::set_missing(std::span<const store::MissingPeriod> periods) {
+  std::vector<store::MissingPeriod> remaining;
+  for (store::MissingPeriod period : periods) {
+    for (const store::Epoch& epoch : epochs_) {
+      if (period.cause != store::LossCause::kNotCopied || epoch.end.seq < period.first ||
           epoch.start.seq >= period.last)
         continue;
       if (period.first <= epoch.start.seq)
@@ -234,79 +237,80 @@ Result<void> Copy::set_missing(std::span<const MissingPeriod> periods) {
     }
     if (period.first <= period.last) remaining.push_back(period);
   }
-  return write_missing_periods(files_, remaining);
+  return store::write_missing_periods(files_, remaining);
 }
 
 Result<void> Copy::drop(const Removals& removals) {
-  std::vector<Epoch> kept;
-  std::vector<MissingPeriod> periods;
+  std::vector<store::Epoch> kept;
+  std::vector<store::MissingPeriod> periods;
   EpochNumbers bytes = sizes();
-  for (const Epoch& epoch : epochs_) {
+  for (const store::Epoch& epoch : epochs_) {
     const auto removal = removals.find(epoch.number);
     if (removal == removals.end()) {
       kept.push_back(epoch);
       continue;
     }
-    periods.push_back(MissingPeriod::of(epoch, removal->second));
-    if (removal->second == LossCause::kNotCopied)
+    periods.push_back(store::MissingPeriod::of(epoch, removal->second));
+    if (removal->second == store::LossCause::kNotCopied)
       progress_.evicted[epoch.number] = bytes[epoch.number];
   }
   if (periods.empty()) return {};
   // This makes room for the new list on a full disk.
   VXS_TRY(remove_index_files(
-      [&](EpochNumber number, std::uint64_t) { return removals.contains(number); }));
-  (void)record_missing_periods(files_, periods);
+      [&](store::EpochNumber number, std::uint64_t) { return removals.contains(number); }));
+  (void)store::record_missing_periods(files_, periods);
   return set_epochs(std::move(kept));
 }
 
-Result<void> Copy::check_epoch(const Epoch& epoch) {
-  for (const PackCompactor::Pack& pack : compactor_->packs()) {
+Result<void> Copy::check_epoch(const store::Epoch& epoch) {
+  for (const store::PackCompactor::Pack& pack : compactor_->packs()) {
     if (epoch.owns(pack.epoch))
-      VXS_TRY(verify_pack(files_.env(), files_.path() + "/objects/pack/" + pack.name,
-                          objects_->hasher()));
+      VXS_TRY(store::verify_pack(files_.env(), files_.path() + "/objects/pack/" + pack.name,
+                                 objects_->hasher()));
   }
   // A pack that is missing takes commits with it.
   const auto shallow = VXS_TRY(files_.read_shallow());
   std::string text;
-  for (const BranchIndex branch : kBranches) {
-    const ObjectId& start = epoch.start.heads[branch];
-    for (const ObjectId& id : {start, epoch.end.heads[branch]}) {
+  for (const store::BranchIndex branch : store::kBranches) {
+    const store::ObjectId& start = epoch.start.heads[branch];
+    for (const store::ObjectId& id : {start, epoch.end.heads[branch]}) {
       if (!id.is_null() && !VXS_TRY(set_->contains(epoch, id)))
         return damaged("commit " + id.hex() + " is missing");
     }
-    for (ObjectId id = epoch.end.heads[branch];
+    for (store::ObjectId id = epoch.end.heads[branch];
          !id.is_null() && id != start && !shallow.contains(id);) {
-      const ParsedCommit commit = VXS_TRY(objects_->read_commit(id, text));
-      id = commit.parents.empty() ? ObjectId{} : commit.parents[0];
+      const store::ParsedCommit commit = VXS_TRY(objects_->read_commit(id, text));
+      id = commit.parents.empty() ? store::ObjectId{} : commit.parents[0];
     }
   }
   return {};
 }
 
-Result<void> Copy::verify(EpochNumber number) {
-  const Epoch* epoch = find_epoch(epochs_, number);
+Result<void> Copy::verify(store::EpochNumber number) {
+  const store::Epoch* epoch = find_epoch(epochs_, number);
   if (epoch == nullptr) return {};
-  progress_.unindexed = Indexer::kMaxUnindexedCommits;
+  progress_.unindexed = store::Indexer::kMaxUnindexedCommits;
   auto checked = check_epoch(*epoch);
   if (checked || (checked.error().kind != Error::Kind::kDamaged && checked.error().code != EIO))
     return checked;
   log_.push_back(fmt::format("dropped epoch {} of the copy: {}", number, checked.error().text()));
   record_.stamps.clear();
   record_.is_complete = false;
-  return drop({{number, LossCause::kDamage}});
+  return drop({{number, store::LossCause::kDamage}});
 }
 
 Result<void> Copy::verify_all() {
-  for (const Epoch& epoch : std::vector(epochs_)) VXS_TRY(verify(epoch.number));
+  for (const store::Epoch& epoch : std::vector(epochs_)) VXS_TRY(verify(epoch.number));
   return {};
 }
 
-Result<void> Copy::drop_secrets(const Rules& rules, std::span<const Epoch> candidates) {
-  reader::SecretScanner scanner(files_.path(), Redaction(std::vector(rules.begin(), rules.end())));
+Result<void> Copy::drop_secrets(const Rules& rules, std::span<const store::Epoch> candidates) {
+  store::reader::SecretScanner scanner(files_.path(),
+                                       store::Redaction(std::vector(rules.begin(), rules.end())));
   Removals removals;
-  for (const Epoch& epoch : candidates) {
-    if (VXS_TRY(scanner.scan(epoch)) != reader::Exposure::kNone)
-      removals[epoch.number] = LossCause::kRedaction;
+  for (const store::Epoch& epoch : candidates) {
+    if (VXS_TRY(scanner.scan(epoch)) != store::reader::Exposure::kNone)
+      removals[epoch.number] = store::LossCause::kRedaction;
   }
   if (!removals.empty()) record_.stamps.clear();
   return drop(removals);
@@ -317,48 +321,49 @@ Result<void> Copy::redact(Rules rules) {
   VXS_TRY(drop_secrets(rules, epochs_));
   Rules saved = VXS_TRY(read_rules(files_));
   rules.merge(saved);
-  return files_.write_state(RedactionRules::kFile, format_rules(rules));
+  return files_.write_state(store::RedactionRules::kFile, format_rules(rules));
 }
 
-Removals Copy::select_expired(std::span<const Epoch> epochs, EpochNumbers sizes, bool applies_age) {
+Removals Copy::select_expired(std::span<const store::Epoch> epochs, EpochNumbers sizes,
+                              bool applies_age) {
   if (epochs.empty()) return {};
-  std::vector<ExpiryRules::Candidate> candidates;
-  for (const Epoch& epoch : epochs) {
-    EpochDates dates = epoch.dates;
+  std::vector<store::ExpiryRules::Candidate> candidates;
+  for (const store::Epoch& epoch : epochs) {
+    store::EpochDates dates = epoch.dates;
     if (!dates.empty()) dates.last_recorded_us -= progress_.expiry_skew_us;
     dates.newest_us -= record_.skew_us;
     candidates.push_back(
         {epoch.number, dates, sizes[epoch.number], progress_.pinned.contains(epoch.number)});
   }
-  ExpiryRules::Candidate newest = candidates.back();
+  store::ExpiryRules::Candidate newest = candidates.back();
   candidates.pop_back();
   const std::int64_t max_age = applies_age ? record_.max_age_seconds : 0;
   Removals removals =
-      ExpiryRules(own_allowance(), max_age).select(candidates, newest.bytes, clock_);
+      store::ExpiryRules(own_allowance(), max_age).select(candidates, newest.bytes, clock_);
   for (auto& [number, cause] : removals) {
-    if (cause == LossCause::kMaxSize) cause = LossCause::kNotCopied;
+    if (cause == store::LossCause::kMaxSize) cause = store::LossCause::kNotCopied;
   }
   // The newest tree was the host's state until the last contact.
   const std::int64_t last_us =
       std::max(record_.current_us, epochs.back().end.time_us - record_.skew_us);
   newest.dates.add(last_us, last_us);
-  removals.merge(ExpiryRules(0, max_age).select({&newest, 1}, 0, clock_));
+  removals.merge(store::ExpiryRules(0, max_age).select({&newest, 1}, 0, clock_));
   return removals;
 }
 
 Result<void> Copy::keep_as_earlier() {
-  const auto earlier = earlier_copies(files_.path());
+  const auto earlier = store::earlier_copies(files_.path());
   auto number = static_cast<unsigned>(clock_.system_us() / kSecondUs);
   if (!earlier.empty()) {
     // A killed worker may have done this already.
-    if (RepositoryFiles(files_.env(), earlier[0], false).read_ref(RepositoryFiles::kMain) ==
-        head_.heads[kMainBranch])
+    if (store::RepositoryFiles(files_.env(), earlier[0], false)
+            .read_ref(store::RepositoryFiles::kMain) == head_.heads[store::kMainBranch])
       return {};
     number = std::max(
         number, parse_integer<unsigned>(fs::path(earlier[0]).filename().string()).value_or(0) + 1);
   }
   VXS_TRY(save());
-  const std::string directory = fmt::format("{}/{}", files_.path(), kEarlierCopiesDirectory);
+  const std::string directory = fmt::format("{}/{}", files_.path(), store::kEarlierCopiesDirectory);
   VXS_TRY(link_tree(files_.env(), files_.path(), files_.path() + kUnfinishedCopy));
   VXS_TRY(files_.env().rename_file(files_.path() + kUnfinishedCopy,
                                    fmt::format("{}/{}", directory, number)));
@@ -374,11 +379,12 @@ Result<void> Copy::maintain() {
   const bool is_alone =
       now_us - record_.current_us > std::min(kHourUs, record_.max_age_seconds * kSecondUs / 8);
   VXS_TRY(drop(select_expired(epochs_, sizes(), is_alone)));
-  for (const Epoch& epoch : std::vector(epochs_)) {
+  for (const store::Epoch& epoch : std::vector(epochs_)) {
     const std::int64_t phase_us =
-        static_cast<std::int64_t>(epoch.end.heads[kMainBranch].bytes[0] % 24) * kHourUs;
-    if (record_.maintained_us != 0 && (now_us + phase_us) / AgeClock::kDayUs !=
-                                          (record_.maintained_us + phase_us) / AgeClock::kDayUs)
+        static_cast<std::int64_t>(epoch.end.heads[store::kMainBranch].bytes[0] % 24) * kHourUs;
+    if (record_.maintained_us != 0 &&
+        (now_us + phase_us) / store::AgeClock::kDayUs !=
+            (record_.maintained_us + phase_us) / store::AgeClock::kDayUs)
       VXS_TRY(verify(epoch.number));
   }
   record_.maintained_us = now_us;
@@ -396,14 +402,14 @@ Result<void> Copy::maintain_earlier() {
   const std::uint64_t limit = record_.max_bytes;
   std::uint64_t left = limit - std::min(limit / 2, own_bytes());
   std::size_t count = 0;
-  for (const std::string& path : earlier_copies(files_.path())) {
+  for (const std::string& path : store::earlier_copies(files_.path())) {
     Copy earlier(files_.env(), path, log_);
     VXS_TRY(earlier.open(""));
     Rules rules = VXS_TRY(read_rules(files_));
     const Rules applied = VXS_TRY(read_rules(earlier.files_));
     for (const std::string& rule : applied) rules.erase(rule);
     VXS_TRY(earlier.redact(rules));
-    CopyRecord& record = earlier.record_;
+    store::CopyRecord& record = earlier.record_;
     if (record_.max_age_seconds != 0) record.max_age_seconds = record_.max_age_seconds;
     record.max_bytes = limit == 0 ? 0 : std::max<std::uint64_t>(left, 1);
     VXS_TRY(earlier.maintain());
@@ -421,16 +427,16 @@ Result<void> Copy::maintain_earlier() {
 }
 
 Result<void> Copy::update_index() {
-  if (progress_.unindexed < Indexer::kMaxUnindexedCommits || epochs_.empty()) return {};
+  if (progress_.unindexed < store::Indexer::kMaxUnindexedCommits || epochs_.empty()) return {};
   EpochNumbers small;
-  VXS_TRY(remove_index_files([&](EpochNumber number, std::uint64_t size) {
+  VXS_TRY(remove_index_files([&](store::EpochNumber number, std::uint64_t size) {
     if (size < kSmallPartBytes) ++small[number];
     return false;
   }));
-  VXS_TRY(remove_index_files([&](EpochNumber number, std::uint64_t size) {
+  VXS_TRY(remove_index_files([&](store::EpochNumber number, std::uint64_t size) {
     return size < kSmallPartBytes && small[number] > kMaxSmallParts;
   }));
-  Indexer indexer(files_, *objects_);
+  store::Indexer indexer(files_, *objects_);
   VXS_TRY(indexer.open(epochs_, head_.heads));
   if (const auto done = indexer.step(~std::size_t{0}); !done) {
     if (done.error().kind != Error::Kind::kDamaged) return tl::unexpected(done.error());
@@ -459,10 +465,10 @@ Result<bool> Copy::compact(Deadline deadline) {
 Result<void> Copy::save() {
   if (record_.max_bytes != 0 && own_bytes() > own_allowance())
     VXS_TRY(compactor_->remove_superseded());
-  const auto saved_clock = VXS_TRY(AgeClock::read(files_));
+  const auto saved_clock = VXS_TRY(store::AgeClock::read(files_));
   if (!saved_clock || clock_.has_news_since(*saved_clock) || clock_.has_moved_since(*saved_clock))
     VXS_TRY(clock_.write(files_));
-  VXS_TRY(set_missing(read_missing_periods(files_)));
+  VXS_TRY(set_missing(store::read_missing_periods(files_)));
   progress_.fingerprints = fingerprints();
   std::erase_if(progress_.rewound,
                 [this](const auto& entry) { return find_epoch(epochs_, entry.first) == nullptr; });
@@ -476,11 +482,11 @@ Result<void> Copy::save() {
   record_.wanted_bytes = std::max(wanted, record_.bytes) / 2 * 3;
   record_.updated_us = clock_.system_us();
   if (epochs_.empty()) record_.current_us = 0;
-  if (!epochs_.empty() &&
-      (record_.current_us == 0 || record_.current_us > clock_.system_us() + AgeClock::kToleranceUs))
+  if (!epochs_.empty() && (record_.current_us == 0 ||
+                           record_.current_us > clock_.system_us() + store::AgeClock::kToleranceUs))
     record_.current_us = std::clamp<std::int64_t>(epochs_.back().end.time_us - record_.skew_us, 1,
                                                   clock_.system_us());
-  return files_.write_state(kCopyRecordFile, record_.format());
+  return files_.write_state(store::kCopyRecordFile, record_.format());
 }
 
-}  // namespace vxs::store::copies
+}  // namespace vxs::replication::copy_worker

@@ -12,7 +12,7 @@
 #include "store/base/subprocess.hh"
 #include "store/base/text.hh"
 
-namespace vxs::store::copies {
+namespace vxs::replication::copy_worker {
 
 namespace {
 
@@ -36,7 +36,7 @@ constexpr std::chrono::minutes kGitTimeout{10};
 
 }  // namespace
 
-EpochView::EpochView(RepositoryFiles& files, const std::string& scratch)
+EpochView::EpochView(store::RepositoryFiles& files, const std::string& scratch)
     : files_(files), view_(files.env(), fmt::format("{}/{:016x}", scratch, random_bits()), false) {}
 
 EpochView::~EpochView() {
@@ -44,19 +44,20 @@ EpochView::~EpochView() {
   std::filesystem::remove_all(path(), ignored);
 }
 
-Result<void> EpochView::create(const Epoch& epoch, const std::set<ObjectId>& shallow) {
+Result<void> EpochView::create(const store::Epoch& epoch,
+                               const std::set<store::ObjectId>& shallow) {
   for (const char* name :
        {"", "/objects", "/objects/pack", "/refs", "/vxenstored", "/vxenstored/tmp"}) {
     if (::mkdir((path() + name).c_str(), 0700) != 0)
       return os_error("cannot create", path() + name, errno);
   }
-  VXS_TRY(view_.replace_file("HEAD", RepositoryFiles::kHeadContents));
+  VXS_TRY(view_.replace_file("HEAD", store::RepositoryFiles::kHeadContents));
   VXS_TRY(view_.replace_file("config", kViewConfig));
   VXS_TRY(view_.write_shallow(shallow));
   const std::string obsolete = VXS_TRY(files_.read_state("obsolete"));
   const auto packs = VXS_TRY(files_.pack_names());
   for (const std::string& name : packs) {
-    if (epoch.owns(parse_epoch_file(name).epoch) &&
+    if (epoch.owns(store::parse_epoch_file(name).epoch) &&
         (name.ends_with(".pack") || name.ends_with(".idx")) &&
         obsolete.find(name.substr(0, name.rfind('.'))) == std::string::npos)
       VXS_TRY(link("objects/pack/" + name, "objects/pack/" + name));
@@ -100,4 +101,4 @@ Result<void> EpochView::run_git(std::vector<std::string> arguments, std::string_
                              trim(read_memory_file(errors.get()).substr(0, 500))));
 }
 
-}  // namespace vxs::store::copies
+}  // namespace vxs::replication::copy_worker

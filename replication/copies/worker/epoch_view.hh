@@ -8,18 +8,19 @@
 #include "store/history/format/epochs.hh"
 #include "store/history/git/repository_files.hh"
 
-namespace vxs::store::copies {
+namespace vxs::replication::copy_worker {
 
 /// A temporary repository with links to the objects of one epoch. Git therefore sees neither the
 /// configuration, hooks and refs of the history, nor objects that can expire separately.
 class EpochView {
  public:
-  EpochView(RepositoryFiles& files, const std::string& scratch);
+  EpochView(store::RepositoryFiles& files, const std::string& scratch);
   ~EpochView();
   EpochView(const EpochView&) = delete;
   EpochView& operator=(const EpochView&) = delete;
 
-  [[nodiscard]] Result<void> create(const Epoch& epoch, const std::set<ObjectId>& shallow);
+  [[nodiscard]] Result<void> create(const store::Epoch& epoch,
+                                    const std::set<store::ObjectId>& shallow);
   /// Adds a file of the history to the view. Both names are relative.
   [[nodiscard]] Result<void> link(const std::string& file, const std::string& name);
   /// Sends Git's output to `output`, or discards it if that is -1. Error: kDamaged if Git fails.
@@ -28,8 +29,8 @@ class EpochView {
   [[nodiscard]] const std::string& path() const noexcept { return view_.path(); }
 
  private:
-  RepositoryFiles& files_;
-  RepositoryFiles view_;
+  store::RepositoryFiles& files_;
+  store::RepositoryFiles view_;
 };
 
-}  // namespace vxs::store::copies
+}  // namespace vxs::replication::copy_worker

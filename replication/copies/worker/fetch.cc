@@ -9,7 +9,7 @@
 #include "store/history/format/pin_names.hh"
 #include "store/history/format/watch_log.hh"
 
-namespace vxs::store::copies {
+namespace vxs::replication::copy_worker {
 
 namespace {
 
@@ -52,7 +52,7 @@ class Fetcher {
   }
 
  private:
-  [[nodiscard]] const Epoch* held(const Epoch& epoch) const {
+  [[nodiscard]] const store::Epoch* held(const store::Epoch& epoch) const {
     return find_epoch(copy_.epochs(), epoch.number);
   }
   [[nodiscard]] bool has_head() const {
@@ -86,13 +86,13 @@ class Fetcher {
     VXS_TRY(make_room());
     // When an epoch has just ended, its last changes come first, so that no hole appears.
     if (manifest_.epochs.size() > 1 && held(manifest_.epochs.back()) == nullptr) {
-      const Epoch& previous = manifest_.epochs[manifest_.epochs.size() - 2];
+      const store::Epoch& previous = manifest_.epochs[manifest_.epochs.size() - 2];
       if (held(previous) != nullptr) VXS_TRY(fetch_older(previous, start_));
     }
     bool is_done = VXS_TRY(fetch_epoch(manifest_.epochs.back(), start_ + kTurnsForNewest * turn_));
     if (is_current_ && has_head()) VXS_TRY(take_head());
     slices_ = 0;
-    for (const Epoch& epoch : manifest_.epochs | std::views::reverse | std::views::drop(1)) {
+    for (const store::Epoch& epoch : manifest_.epochs | std::views::reverse | std::views::drop(1)) {
       if (is_done) is_done = VXS_TRY(fetch_older(epoch, start_ + turn_));
     }
     if (is_current_) VXS_TRY(take_pins());
@@ -134,11 +134,11 @@ class Fetcher {
 
   /// Decides which epochs the copy keeps, and drops the others.
   Result<void> make_room() {
-    std::vector<Epoch> epochs = copy_.epochs();
+    std::vector<store::Epoch> epochs = copy_.epochs();
     EpochNumbers sizes = copy_.sizes();
-    for (const Epoch& offered : manifest_.epochs) {
+    for (const store::Epoch& offered : manifest_.epochs) {
       if (!progress_.sizes.contains(offered.number)) continue;
-      const Epoch* own = held(offered);
+      const store::Epoch* own = held(offered);
       if (own == nullptr) epochs.push_back(offered);
       if (own != nullptr && (own->end.heads == offered.end.heads || is_trimmed(*own))) continue;
       std::uint64_t& size = sizes[offered.number];
@@ -147,19 +147,19 @@ class Fetcher {
       if (own == nullptr && progress_.evicted.contains(offered.number))
         size = std::max(size, progress_.evicted[offered.number]) / 4 * 5;
     }
-    std::ranges::sort(epochs, {}, &Epoch::number);
+    std::ranges::sort(epochs, {}, &store::Epoch::number);
     Removals removals = copy_.select_expired(epochs, sizes, manifest_.is_copy);
     // An adopted epoch owns the packs with lower numbers, so it must be the first.
     for (std::size_t i = 1; i < epochs.size(); ++i) {
       if (!epochs[i].is_adopted || removals.contains(epochs[i].number)) continue;
       for (std::size_t older = 0; older < i; ++older)
-        removals.emplace(epochs[older].number, LossCause::kNotCopied);
+        removals.emplace(epochs[older].number, store::LossCause::kNotCopied);
     }
     unwanted_ = removals;
     // The newest changes stay until others have arrived.
     if (!copy_.epochs().empty()) {
       const auto newest = removals.find(copy_.epochs().back().number);
-      if (newest != removals.end() && newest->second == LossCause::kNotCopied)
+      if (newest != removals.end() && newest->second == store::LossCause::kNotCopied)
         removals.erase(newest);
     }
     for (const auto& [number, cause] : removals) {
@@ -169,7 +169,7 @@ class Fetcher {
   }
 
   /// Returns false if it has stopped at the deadline.
-  Result<bool> fetch_epoch(const Epoch& offered, Deadline deadline) {
+  Result<bool> fetch_epoch(const store::Epoch& offered, Deadline deadline) {
     while (progress_.sizes.contains(offered.number) && !unwanted_.contains(offered.number) &&
            !dropped_.contains(offered.number)) {
       const Step step = VXS_TRY(choose_step(offered));
@@ -184,7 +184,7 @@ class Fetcher {
   }
 
   /// Like fetch_epoch(), but damage at the source must not block the other epochs.
-  Result<bool> fetch_older(const Epoch& offered, Deadline deadline) {
+  Result<bool> fetch_older(const store::Epoch& offered, Deadline deadline) {
     if (progress_.failures.contains(offered.number) &&
         progress_.failures[offered.number] >= kMaxFailures)
       return true;
@@ -197,13 +197,13 @@ class Fetcher {
   /// What a copy does next with an epoch.
   enum class Step : std::uint8_t { kNone, kExtend, kTrim, kRestart };
 
-  Result<Step> choose_step(const Epoch& offered) {
+  Result<Step> choose_step(const store::Epoch& offered) {
     const std::uint64_t allowance = copy_.own_allowance();
     const std::uint64_t offered_size = manifest_.sizes.at(offered.number);
     const bool is_newest = is_current_ && &offered == &manifest_.epochs.back();
-    const Epoch* own = held(offered);
+    const store::Epoch* own = held(offered);
     const std::uint64_t size = own == nullptr ? offered_size : copy_.sizes()[offered.number];
-    if (is_newest && allowance != 0 && size > retained_bytes(allowance)) return Step::kTrim;
+    if (is_newest && allowance != 0 && size > store::retained_bytes(allowance)) return Step::kTrim;
     if (own == nullptr) {
       const bool replaces = offered.is_adopted && !copy_.epochs().empty() &&
                             copy_.epochs().front().number < offered.number;
@@ -219,23 +219,23 @@ class Fetcher {
     return VXS_TRY(source_.continues(*own)) ? Step::kExtend : Step::kNone;
   }
 
-  static Epoch start_of(Epoch epoch) {
+  static store::Epoch start_of(store::Epoch epoch) {
     epoch.end = epoch.start;
     return epoch;
   }
 
-  Result<void> drop_up_to(const Epoch& last) {
+  Result<void> drop_up_to(const store::Epoch& last) {
     Removals removals;
-    for (const Epoch& epoch : copy_.epochs()) {
-      if (epoch.number <= last.number) removals[epoch.number] = LossCause::kNotCopied;
+    for (const store::Epoch& epoch : copy_.epochs()) {
+      if (epoch.number <= last.number) removals[epoch.number] = store::LossCause::kNotCopied;
     }
-    VXS_TRY(record_missing_periods(copy_.files(),
-                                   std::array{MissingPeriod::of(last, LossCause::kNotCopied)}));
+    VXS_TRY(store::record_missing_periods(
+        copy_.files(), std::array{store::MissingPeriod::of(last, store::LossCause::kNotCopied)}));
     return copy_.drop(removals);
   }
 
   /// Starts again with as much of the epoch's end as fills a third of the allowance.
-  Result<void> trim(const Epoch& offered) {
+  Result<void> trim(const store::Epoch& offered) {
     const std::uint64_t allowance = copy_.own_allowance();
     // Commits differ in size, so the second attempt takes only the last one.
     if (trims_ == 2 || offered.tree_bytes > allowance)
@@ -248,7 +248,7 @@ class Fetcher {
     }
     const std::uint64_t size =
         std::max(copy_.sizes()[offered.number], manifest_.sizes.at(offered.number));
-    Epoch tail = offered;
+    store::Epoch tail = offered;
     tail.is_adopted = true;
     tail.start.heads = offered.end.heads;
     if (trims_++ == 0)
@@ -258,7 +258,7 @@ class Fetcher {
 
   /// Replaces the epoch and all older ones with the commits after `part`. The source may die at any
   /// time, so nothing is dropped before they have arrived.
-  Result<void> restart(Epoch part, const Epoch& offered) {
+  Result<void> restart(store::Epoch part, const store::Epoch& offered) {
     const std::uint64_t allowance = copy_.own_allowance();
     return copy_.with_staging([&](Copy& staging) -> Result<void> {
       do {
@@ -274,14 +274,14 @@ class Fetcher {
     });
   }
 
-  Result<void> extend(const Epoch& offered) {
-    const Epoch* own = held(offered);
-    const Epoch part = own == nullptr ? start_of(offered) : *own;
-    const Epoch longer = VXS_TRY(fetch_slice(copy_, part));
+  Result<void> extend(const store::Epoch& offered) {
+    const store::Epoch* own = held(offered);
+    const store::Epoch part = own == nullptr ? start_of(offered) : *own;
+    const store::Epoch longer = VXS_TRY(fetch_slice(copy_, part));
     return publish(longer, offered);
   }
 
-  Result<Epoch> fetch_slice(Copy& target, const Epoch& part) {
+  Result<store::Epoch> fetch_slice(Copy& target, const store::Epoch& part) {
     VXS_TRY(check_space());
     std::uint64_t& commits = progress_.slice_commits;
     auto longer = source_.fetch_slice(target, part, commits);
@@ -298,13 +298,14 @@ class Fetcher {
     return longer;
   }
 
-  Result<void> publish(Epoch part, const Epoch& offered) {
+  Result<void> publish(store::Epoch part, const store::Epoch& offered) {
     part.dates = offered.dates;
-    std::vector<Epoch> epochs = copy_.epochs();
-    std::erase_if(epochs, [&](const Epoch& epoch) { return part.owns(epoch.number); });
-    epochs.insert(std::ranges::upper_bound(epochs, part.number, {}, &Epoch::number), part);
+    std::vector<store::Epoch> epochs = copy_.epochs();
+    std::erase_if(epochs, [&](const store::Epoch& epoch) { return part.owns(epoch.number); });
+    epochs.insert(std::ranges::upper_bound(epochs, part.number, {}, &store::Epoch::number), part);
     if (epochs.back().end.heads == manifest_.head.heads) VXS_TRY(take_head_files());
-    return copy_.set_epochs(std::move(epochs), is_current_ ? manifest_.head : RecordedHead());
+    return copy_.set_epochs(std::move(epochs),
+                            is_current_ ? manifest_.head : store::RecordedHead());
   }
 
   Result<void> take_head_files() {
@@ -314,15 +315,15 @@ class Fetcher {
       if (saved.is_verified() && saved.contents == text) return {};
       return copy_.files().replace_file(name, with_checksum(text));
     };
-    VXS_TRY(take(std::string(kPendingWatchesFile), manifest_.pending_watches));
+    VXS_TRY(take(std::string(store::kPendingWatchesFile), manifest_.pending_watches));
     return take("vxenstored/over-quota", manifest_.over_quota);
   }
 
   Result<void> take_head() {
     VXS_TRY(take_head_files());
-    std::vector<Epoch> epochs = copy_.epochs();
-    for (Epoch& epoch : epochs) {
-      const Epoch* offered = find_epoch(manifest_.epochs, epoch.number);
+    std::vector<store::Epoch> epochs = copy_.epochs();
+    for (store::Epoch& epoch : epochs) {
+      const store::Epoch* offered = find_epoch(manifest_.epochs, epoch.number);
       if (offered != nullptr && has_settings_) epoch.dates = offered->dates;
     }
     VXS_TRY(copy_.set_epochs(std::move(epochs), manifest_.head));
@@ -339,16 +340,17 @@ class Fetcher {
   }
 
   Result<void> take_pins() {
-    RepositoryFiles& files = copy_.files();
-    const auto names = VXS_TRY(files.ref_names(std::string(kPinRefPrefix)));
+    store::RepositoryFiles& files = copy_.files();
+    const auto names = VXS_TRY(files.ref_names(std::string(store::kPinRefPrefix)));
     for (const std::string& name : names) {
-      if (has_settings_ && !manifest_.pins.contains(name)) VXS_TRY(files.remove_ref(pin_ref(name)));
+      if (has_settings_ && !manifest_.pins.contains(name))
+        VXS_TRY(files.remove_ref(store::pin_ref(name)));
     }
     std::string text;
     for (const auto& [name, id] : manifest_.pins) {
-      if (files.read_ref(pin_ref(name)) != id && (has_settings_ || slices_ != 0) &&
+      if (files.read_ref(store::pin_ref(name)) != id && (has_settings_ || slices_ != 0) &&
           copy_.objects().read_commit(id, text))
-        VXS_TRY(files.write_ref(pin_ref(name), id));
+        VXS_TRY(files.write_ref(store::pin_ref(name), id));
     }
     return {};
   }
@@ -356,7 +358,7 @@ class Fetcher {
   Copy& copy_;
   Source& source_;
   const Manifest& manifest_;
-  CopyRecord& record_;
+  store::CopyRecord& record_;
   Progress& progress_;
   std::chrono::milliseconds turn_;
   Deadline start_ = SteadyClock::now();
@@ -364,7 +366,7 @@ class Fetcher {
   bool has_settings_ = false;  // The source's max-age, clocks and pins replace the copy's.
   unsigned slices_ = 0, trims_ = 0;
   Removals unwanted_;
-  std::set<EpochNumber> dropped_;  // By this fetch, which must not request them again.
+  std::set<store::EpochNumber> dropped_;  // By this fetch, which must not request them again.
 };
 
 }  // namespace
@@ -378,4 +380,4 @@ Result<void> fetch(Copy& copy, Source& source, bool is_ha_store, std::chrono::mi
   return Fetcher(copy, source, turn).run(is_ha_store);
 }
 
-}  // namespace vxs::store::copies
+}  // namespace vxs::replication::copy_worker

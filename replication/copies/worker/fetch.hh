@@ -5,10 +5,10 @@
 
 #include "replication/copies/worker/reconcile.hh"
 
-namespace vxs::store::copies {
+namespace vxs::replication::copy_worker {
 
 /// For `turn`, see replication::CopyOptions. The caller saves the copy, also after an error.
 [[nodiscard]] Result<void> fetch(Copy& copy, Source& source, bool is_ha_store,
                                  std::chrono::milliseconds turn);
 
-}  // namespace vxs::store::copies
+}  // namespace vxs::replication::copy_worker

@@ -6,7 +6,7 @@
 
 #include "replication/copies/worker/manifest.hh"
 
-namespace vxs::store::copies {
+namespace vxs::replication::copy_worker {
 
 /// Appends the lines of CopyWorker::describe().
 [[nodiscard]] Result<void> describe_history(const std::string& repository,
@@ -14,4 +14,4 @@ namespace vxs::store::copies {
 /// Starts an epoch that has no matching value, so that the newest tree outlasts the redaction.
 [[nodiscard]] Result<void> start_redacted_epoch(const std::string& repository, const Rules& rules);
 
-}  // namespace vxs::store::copies
+}  // namespace vxs::replication::copy_worker

@@ -22,7 +22,7 @@
 #include "store/base/read_text.hh"
 #include "store/base/text.hh"
 
-namespace vxs::store::copies {
+namespace vxs::replication::copy_worker {
 
 namespace {
 
@@ -145,4 +145,4 @@ Result<Workplace> confine_worker(const std::string& repository, bool writes, boo
   return place;
 }
 
-}  // namespace vxs::store::copies
+}  // namespace vxs::replication::copy_worker

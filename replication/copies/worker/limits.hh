@@ -6,7 +6,7 @@
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"
 
-namespace vxs::store::copies {
+namespace vxs::replication::copy_worker {
 
 struct Workplace {
   Descriptor directory;    ///< The repository. Git inherits it.
@@ -20,4 +20,4 @@ struct Workplace {
 [[nodiscard]] Result<Workplace> confine_worker(const std::string& repository, bool writes,
                                                bool runs_git);
 
-}  // namespace vxs::store::copies
+}  // namespace vxs::replication::copy_worker

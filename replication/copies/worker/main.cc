@@ -17,7 +17,7 @@
 #include "store/base/text.hh"
 #include "store/history/reader/vm.hh"
 
-namespace vxs::store::copies {
+namespace vxs::replication::copy_worker {
 
 namespace {
 
@@ -38,12 +38,12 @@ Result<void> maintain_copy(Copy& copy, const Fields& arguments) {
 }
 
 Result<void> search_copy(const std::string& copy, std::string_view vm, Log& log) {
-  std::vector<std::string> paths = earlier_copies(copy);
+  std::vector<std::string> paths = store::earlier_copies(copy);
   paths.insert(paths.begin(), copy);
   for (const std::string& path : paths) {
     const auto repository =
-        VXS_TRY(reader::Repository::open(path, reader::Repository::Index::kTrusted));
-    if (VXS_TRY(reader::mentions_vm(repository, vm))) return {};
+        VXS_TRY(store::reader::Repository::open(path, store::reader::Repository::Index::kTrusted));
+    if (VXS_TRY(store::reader::mentions_vm(repository, vm))) return {};
   }
   log.emplace_back("absent");
   return {};
@@ -63,7 +63,7 @@ Result<void> run_command(std::string_view command, const Workplace& place, const
   const auto env = make_posix_env();
   Copy copy(*env, place.repository, log, arguments.count("reserved-bytes"));
   VXS_TRY(copy.open(arguments.word("host")));
-  CopyRecord& record = copy.record();
+  store::CopyRecord& record = copy.record();
   if (record.updated_us == arguments.number("updated-us"))
     record.current_us = arguments.number("current-us");
   const std::uint64_t before = std::exchange(record.max_bytes, arguments.count("max-bytes"));
@@ -117,10 +117,10 @@ int run_worker(const std::vector<std::string>& words) {
 
 }  // namespace
 
-}  // namespace vxs::store::copies
+}  // namespace vxs::replication::copy_worker
 
 int main(int argc, char** argv) try {
-  return vxs::store::copies::run_worker({argv + 1, argv + argc});
+  return vxs::replication::copy_worker::run_worker({argv + 1, argv + argc});
 } catch (const std::exception& error) {  // The memory is limited.
   std::printf("cannot copy the history: %s\n", error.what());
   return 1;

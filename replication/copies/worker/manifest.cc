@@ -14,7 +14,7 @@
 #include "store/history/index/index_part.hh"
 #include "store/history/writer/redaction_rules.hh"
 
-namespace vxs::store::copies {
+namespace vxs::replication::copy_worker {
 
 namespace {
 
@@ -40,7 +40,7 @@ EpochNumbers parse_numbers(std::string_view text) {
   return numbers;
 }
 
-bool is_plausible(const EpochBoundary& boundary) {
+bool is_plausible(const store::EpochBoundary& boundary) {
   constexpr std::int64_t kLimit = std::int64_t{1} << 59;
   return boundary.seq < Seq{kLimit} && boundary.time_us > -kLimit && boundary.time_us < kLimit;
 }
@@ -58,10 +58,10 @@ Fields Manifest::format() const {
   fields.add_number("expiry-us", expiry_us);
   fields.add_number("seq", head.seq);
   fields.add("boot", head.boot_id);
-  fields.add("epoch", format_epochs(epochs));
+  fields.add("epoch", store::format_epochs(epochs));
   fields.add("size", format_numbers(sizes));
   fields.add("pinned", format_numbers(pinned));
-  fields.add("missing", format_missing_periods(missing));
+  fields.add("missing", store::format_missing_periods(missing));
   fields.add("pin", format_commits(pins));
   fields.add("rule", format_rules(rules));
   fields.add("pending-watch", pending_watches);
@@ -80,11 +80,11 @@ Result<Manifest> Manifest::parse(const Fields& fields) {
                                                                 std::int64_t{1} << 38),
                     .system_us = fields.number("system-us"),
                     .expiry_us = fields.number("expiry-us"),
-                    .epochs = parse_epochs(fields.lines("epoch")),
+                    .epochs = store::parse_epochs(fields.lines("epoch")),
                     .sizes = parse_numbers(fields.lines("size")),
                     .pinned = parse_numbers(fields.lines("pinned")),
                     .head = {.seq = fields.count("seq"), .boot_id = fields.word("boot")},
-                    .missing = parse_missing_periods(fields.lines("missing")),
+                    .missing = store::parse_missing_periods(fields.lines("missing")),
                     .pins = parse_commits(fields.lines("pin")),
                     .rules = parse_rules(fields.lines("rule")),
                     .pending_watches = fields.lines("pending-watch"),
@@ -96,12 +96,12 @@ Result<Manifest> Manifest::parse(const Fields& fields) {
     return invalid("invalid manifest: too many epochs, pins or rules");
   if (manifest.epochs.empty() && (!manifest.is_copy || !fields.lines("epoch").empty()))
     return invalid("invalid manifest: expected a list of epochs");
-  std::erase_if(manifest.pins, [](const auto& pin) { return !is_pin_name(pin.first); });
-  EpochNumber previous = 0;
-  for (const Epoch& epoch : manifest.epochs) {
+  std::erase_if(manifest.pins, [](const auto& pin) { return !store::is_pin_name(pin.first); });
+  store::EpochNumber previous = 0;
+  for (const store::Epoch& epoch : manifest.epochs) {
     if (epoch.number <= previous || !manifest.sizes.contains(epoch.number) || epoch.is_set_aside ||
         epoch.awaits_snapshot() || (epoch.is_adopted && previous != 0) ||
-        epoch.end.heads[kMainBranch].is_null() || !is_plausible(epoch.start) ||
+        epoch.end.heads[store::kMainBranch].is_null() || !is_plausible(epoch.start) ||
         !is_plausible(epoch.end))
       return invalid(fmt::format("invalid manifest: epoch {} is malformed", epoch.number));
     previous = epoch.number;
@@ -110,7 +110,7 @@ Result<Manifest> Manifest::parse(const Fields& fields) {
   return manifest;
 }
 
-Progress Progress::read(RepositoryFiles& files) {
+Progress Progress::read(store::RepositoryFiles& files) {
   const Fields fields{files.read_verified_state(kProgressFile).value_or("")};
   if (fields.text.empty()) return {};
   return {parse_numbers(fields.lines("size")),
@@ -126,7 +126,7 @@ Progress Progress::read(RepositoryFiles& files) {
           fields.count("unindexed")};
 }
 
-Result<void> Progress::write(RepositoryFiles& files) const {
+Result<void> Progress::write(store::RepositoryFiles& files) const {
   Fields fields;
   fields.add("size", format_numbers(sizes));
   fields.add("pinned", format_numbers(pinned));
@@ -152,7 +152,8 @@ std::string format_commits(const NamedCommits& commits) {
 NamedCommits parse_commits(std::string_view text) {
   NamedCommits commits;
   for (std::string_view line : split_lines(text)) {
-    if (const auto id = ObjectId::from_hex(consume_until(line, ' '))) commits.emplace(line, *id);
+    if (const auto id = store::ObjectId::from_hex(consume_until(line, ' ')))
+      commits.emplace(line, *id);
   }
   return commits;
 }
@@ -169,53 +170,54 @@ std::string format_rules(const Rules& rules) {
   return text;
 }
 
-Result<Rules> read_rules(RepositoryFiles& files) {
-  const std::string text = VXS_TRY(files.read_state(RedactionRules::kFile));
+Result<Rules> read_rules(store::RepositoryFiles& files) {
+  const std::string text = VXS_TRY(files.read_state(store::RedactionRules::kFile));
   return parse_rules(text);
 }
 
-const Epoch* find_epoch(std::span<const Epoch> epochs, EpochNumber number) {
-  const auto epoch = std::ranges::find(epochs, number, &Epoch::number);
+const store::Epoch* find_epoch(std::span<const store::Epoch> epochs, store::EpochNumber number) {
+  const auto epoch = std::ranges::find(epochs, number, &store::Epoch::number);
   return epoch == epochs.end() ? nullptr : &*epoch;
 }
 
-Result<RecordedHead> read_head(RepositoryFiles& files) {
-  RecordedHead head;
-  for (const BranchIndex branch : kBranches) {
-    const auto id = files.read_ref(branch_ref(branch));
+Result<store::RecordedHead> read_head(store::RepositoryFiles& files) {
+  store::RecordedHead head;
+  for (const store::BranchIndex branch : store::kBranches) {
+    const auto id = files.read_ref(store::branch_ref(branch));
     if (!id && id.error().kind != Error::Kind::kDamaged) return tl::unexpected(id.error());
-    head.heads[branch] = id.value_or(ObjectId{});
+    head.heads[branch] = id.value_or(store::ObjectId{});
   }
-  const auto recorded = VXS_TRY(read_recorded_heads(files));
-  for (const RecordedHead& line : recorded) {
-    if (line.heads[kMainBranch] == head.heads[kMainBranch]) return line;
+  const auto recorded = VXS_TRY(store::read_recorded_heads(files));
+  for (const store::RecordedHead& line : recorded) {
+    if (line.heads[store::kMainBranch] == head.heads[store::kMainBranch]) return line;
   }
   return head;
 }
 
-Result<EpochBoundary> boundary_at(ObjectStore& objects, const BranchHeads& heads) {
+Result<store::EpochBoundary> boundary_at(store::ObjectStore& objects,
+                                         const store::BranchHeads& heads) {
   std::string text;
-  const ParsedCommit commit = VXS_TRY(objects.read_commit(heads[kMainBranch], text));
-  const EpochBoundary boundary{newest_seq_trailer(commit.message),
-                               time_trailer(commit.message).value_or(0), heads};
+  const store::ParsedCommit commit = VXS_TRY(objects.read_commit(heads[store::kMainBranch], text));
+  const store::EpochBoundary boundary{store::newest_seq_trailer(commit.message),
+                                      store::time_trailer(commit.message).value_or(0), heads};
   if (boundary.seq == 0 || !is_plausible(boundary))
-    return damaged("invalid commit " + heads[kMainBranch].hex() +
+    return damaged("invalid commit " + heads[store::kMainBranch].hex() +
                    ": expected a sequence number and a time");
   return boundary;
 }
 
-Result<AgeClock> read_clock(RepositoryFiles& files) {
-  const auto saved = VXS_TRY(AgeClock::read(files));
-  AgeClock clock = saved.value_or(AgeClock(unix_time_us()));
+Result<store::AgeClock> read_clock(store::RepositoryFiles& files) {
+  const auto saved = VXS_TRY(store::AgeClock::read(files));
+  store::AgeClock clock = saved.value_or(store::AgeClock(unix_time_us()));
   clock.advance({unix_time_us(), since_boot_us(), daemon::boot_id()});
   return clock;
 }
 
-EpochNumbers identify_earlier(RepositoryFiles& files) {
+EpochNumbers identify_earlier(store::RepositoryFiles& files) {
   EpochNumbers found;
-  for (const std::string& path : earlier_copies(files.path())) {
-    RepositoryFiles earlier(files.env(), path, false);
-    const auto epochs = read_epochs(earlier).value_or(std::vector<Epoch>());
+  for (const std::string& path : store::earlier_copies(files.path())) {
+    store::RepositoryFiles earlier(files.env(), path, false);
+    const auto epochs = store::read_epochs(earlier).value_or(std::vector<store::Epoch>());
     const auto name = parse_integer<std::uint32_t>(path.substr(path.rfind('/') + 1));
     if (name && !epochs.empty())
       found[*name] = static_cast<std::uint32_t>(epochs.back().start.time_us);
@@ -223,16 +225,16 @@ EpochNumbers identify_earlier(RepositoryFiles& files) {
   return found;
 }
 
-std::string earlier_path(const RepositoryFiles& files, std::uint64_t name) {
-  return fmt::format("{}/{}/{}", files.path(), kEarlierCopiesDirectory, name);
+std::string earlier_path(const store::RepositoryFiles& files, std::uint64_t name) {
+  return fmt::format("{}/{}/{}", files.path(), store::kEarlierCopiesDirectory, name);
 }
 
-EpochNumbers index_sizes(RepositoryFiles& files) {
+EpochNumbers index_sizes(store::RepositoryFiles& files) {
   EpochNumbers sizes;
-  const std::string directory = std::string(kIndexDirectory) + '/';
+  const std::string directory = std::string(store::kIndexDirectory) + '/';
   for (const std::string& name : files.list(directory).value_or(std::vector<std::string>()))
-    sizes[parse_epoch_file(name).epoch] += files.file_size(directory + name).value_or(0);
+    sizes[store::parse_epoch_file(name).epoch] += files.file_size(directory + name).value_or(0);
   return sizes;
 }
 
-}  // namespace vxs::store::copies
+}  // namespace vxs::replication::copy_worker

@@ -13,10 +13,10 @@
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
 
-namespace vxs::store::copies {
+namespace vxs::replication::copy_worker {
 
-using NamedCommits = std::map<std::string, ObjectId>;
-using EpochNumbers = std::map<EpochNumber, std::uint64_t>;
+using NamedCommits = std::map<std::string, store::ObjectId>;
+using EpochNumbers = std::map<store::EpochNumber, std::uint64_t>;
 using Rules = std::set<std::string>;
 
 inline constexpr std::size_t kMaxEarlierCopies = 16;
@@ -27,13 +27,13 @@ struct Manifest {
   std::int64_t age_us = -1, max_age_seconds = 0;
   std::int64_t system_us = 0, expiry_us = 0;  ///< The original's system clock and AgeClock.
   /// The epochs that the source can send, oldest first. The last one ends at the heads.
-  std::vector<Epoch> epochs;
+  std::vector<store::Epoch> epochs;
   /// The size of each epoch of the original. One with a lower number than the last is absent only
   /// if the original has deleted it.
   EpochNumbers sizes;
   EpochNumbers pinned;  ///< The number of pins in each epoch that has any.
-  RecordedHead head;
-  std::vector<MissingPeriod> missing;
+  store::RecordedHead head;
+  std::vector<store::MissingPeriod> missing;
   NamedCommits pins;
   Rules rules;
   std::string pending_watches, over_quota;  ///< The state files that belong to `head`.
@@ -60,27 +60,29 @@ struct Progress {
   std::uint64_t slice_commits = kMaxSliceCommits;
   std::uint64_t unindexed = 0;  ///< Commits.
 
-  [[nodiscard]] static Progress read(RepositoryFiles& files);
-  [[nodiscard]] Result<void> write(RepositoryFiles& files) const;
+  [[nodiscard]] static Progress read(store::RepositoryFiles& files);
+  [[nodiscard]] Result<void> write(store::RepositoryFiles& files) const;
 };
 
 [[nodiscard]] std::string format_commits(const NamedCommits& commits);
 [[nodiscard]] NamedCommits parse_commits(std::string_view text);
 [[nodiscard]] Rules parse_rules(std::string_view text);
 [[nodiscard]] std::string format_rules(const Rules& rules);
-[[nodiscard]] Result<Rules> read_rules(RepositoryFiles& files);
+[[nodiscard]] Result<Rules> read_rules(store::RepositoryFiles& files);
 /// Returns nullptr if the list has no such epoch.
-[[nodiscard]] const Epoch* find_epoch(std::span<const Epoch> epochs, EpochNumber number);
+[[nodiscard]] const store::Epoch* find_epoch(std::span<const store::Epoch> epochs,
+                                             store::EpochNumber number);
 /// Returns the published heads. They are null if the history is empty or `main` is corrupt.
-[[nodiscard]] Result<RecordedHead> read_head(RepositoryFiles& files);
+[[nodiscard]] Result<store::RecordedHead> read_head(store::RepositoryFiles& files);
 /// Error: kDamaged.
-[[nodiscard]] Result<EpochBoundary> boundary_at(ObjectStore& objects, const BranchHeads& heads);
+[[nodiscard]] Result<store::EpochBoundary> boundary_at(store::ObjectStore& objects,
+                                                       const store::BranchHeads& heads);
 /// Returns the repository's AgeClock at the current time.
-[[nodiscard]] Result<AgeClock> read_clock(RepositoryFiles& files);
+[[nodiscard]] Result<store::AgeClock> read_clock(store::RepositoryFiles& files);
 /// Maps the name of each earlier copy to a number that is the same for its duplicates elsewhere.
-[[nodiscard]] EpochNumbers identify_earlier(RepositoryFiles& files);
-[[nodiscard]] std::string earlier_path(const RepositoryFiles& files, std::uint64_t name);
+[[nodiscard]] EpochNumbers identify_earlier(store::RepositoryFiles& files);
+[[nodiscard]] std::string earlier_path(const store::RepositoryFiles& files, std::uint64_t name);
 /// Returns the size of the index files of each epoch.
-[[nodiscard]] EpochNumbers index_sizes(RepositoryFiles& files);
+[[nodiscard]] EpochNumbers index_sizes(store::RepositoryFiles& files);
 
-}  // namespace vxs::store::copies
+}  // namespace vxs::replication::copy_worker

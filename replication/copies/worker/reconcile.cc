@@ -6,7 +6,7 @@
 #include "store/history/index/indexer.hh"
 #include "store/history/writer/redaction_rules.hh"
 
-namespace vxs::store::copies {
+namespace vxs::replication::copy_worker {
 
 namespace {
 
@@ -19,15 +19,17 @@ enum class Match : std::uint8_t {
   kDiverged,
 };
 
-EpochNumber newest_number(const EpochNumbers& sizes) {
+store::EpochNumber newest_number(const EpochNumbers& sizes) {
   return sizes.empty() ? 0 : sizes.rbegin()->first;
 }
 
 /// Returns true if a history with these periods once had one of `epochs`. A reinstalled host uses
 /// the same numbers, but at other times.
-bool accounts_for(std::span<const MissingPeriod> periods, std::span<const Epoch> epochs) {
-  return std::ranges::any_of(periods, [&](const MissingPeriod& period) {
-    return removes_epochs(period.cause) && std::ranges::any_of(epochs, [&](const Epoch& epoch) {
+bool accounts_for(std::span<const store::MissingPeriod> periods,
+                  std::span<const store::Epoch> epochs) {
+  return std::ranges::any_of(periods, [&](const store::MissingPeriod& period) {
+    return store::removes_epochs(period.cause) &&
+           std::ranges::any_of(epochs, [&](const store::Epoch& epoch) {
              return period.first <= epoch.end.seq + 1 && epoch.end.seq <= period.last &&
                     period.start_us <= epoch.end.time_us &&
                     (period.end_us == 0 || epoch.end.time_us <= period.end_us);
@@ -42,12 +44,12 @@ class Reconciler {
         source_(source),
         manifest_(source.manifest()),
         is_ha_store_(is_ha_store),
-        missing_(read_missing_periods(copy.files())) {}
+        missing_(store::read_missing_periods(copy.files())) {}
 
   Result<SourceStatus> run() {
     // 1. Compare each epoch with the source.
     rules_ = VXS_TRY(read_rules(copy_.files()));
-    for (const Epoch& epoch : copy_.epochs()) {
+    for (const store::Epoch& epoch : copy_.epochs()) {
       const Match match = VXS_TRY(compare(epoch));
       matches_[epoch.number] = match;
       copy_.progress().sizes.try_emplace(epoch.number);
@@ -71,10 +73,11 @@ class Reconciler {
     // 4. Adopt the source's rules and lists, and apply the rules to the earlier copies.
     VXS_TRY(take_lists());
     const auto lacks_rules = [this](const std::string& path) {
-      RepositoryFiles earlier(copy_.files().env(), path, false);
+      store::RepositoryFiles earlier(copy_.files().env(), path, false);
       return !std::ranges::includes(read_rules(earlier).value_or(Rules()), rules_);
     };
-    if (has_conflict || std::ranges::any_of(earlier_copies(copy_.files().path()), lacks_rules))
+    if (has_conflict ||
+        std::ranges::any_of(store::earlier_copies(copy_.files().path()), lacks_rules))
       VXS_TRY(copy_.maintain_earlier());
     // 5. Fetch nothing from a copy that lacks a redaction.
     if (!is_source_authoritative_ && rules_ != manifest_.rules) return SourceStatus::kUnusable;
@@ -89,11 +92,11 @@ class Reconciler {
 
   /// Returns true if the source has a new gap or damage where the copy has records.
   [[nodiscard]] bool would_lose_records() const {
-    return std::ranges::any_of(manifest_.missing, [this](const MissingPeriod& period) {
-      const auto overlaps = [&period](const Epoch& epoch) {
+    return std::ranges::any_of(manifest_.missing, [this](const store::MissingPeriod& period) {
+      const auto overlaps = [&period](const store::Epoch& epoch) {
         return period.first <= epoch.end.seq && period.last > epoch.start.seq;
       };
-      return (!removes_epochs(period.cause) || period.cause == LossCause::kDamage) &&
+      return (!store::removes_epochs(period.cause) || period.cause == store::LossCause::kDamage) &&
              std::ranges::count(missing_, period) == 0 &&
              std::ranges::any_of(copy_.epochs(), overlaps);
     });
@@ -101,13 +104,14 @@ class Reconciler {
 
   /// An HA leader continues its copy, even if that is incomplete.
   [[nodiscard]] bool was_not_copied(Seq seq) const {
-    return std::ranges::any_of(manifest_.missing, [seq](const MissingPeriod& period) {
-      return period.cause == LossCause::kNotCopied && period.first <= seq && seq <= period.last;
+    return std::ranges::any_of(manifest_.missing, [seq](const store::MissingPeriod& period) {
+      return period.cause == store::LossCause::kNotCopied && period.first <= seq &&
+             seq <= period.last;
     });
   }
 
-  Result<Match> compare(const Epoch& held) {
-    const Epoch* offered = find_epoch(manifest_.epochs, held.number);
+  Result<Match> compare(const store::Epoch& held) {
+    const store::Epoch* offered = find_epoch(manifest_.epochs, held.number);
     if (offered == nullptr) {
       if (held.number > newest_number(manifest_.sizes))
         return manifest_.is_copy ? Match::kUnseen : Match::kDiverged;
@@ -123,20 +127,20 @@ class Reconciler {
       return Match::kShared;
     if (is_trimmed(*offered) && offered->start.seq > held.end.seq) return Match::kUnseen;
     if (!manifest_.is_copy && !was_not_copied(held.end.seq)) return Match::kDiverged;
-    if (copy_.contains(held, offered->end.heads[kMainBranch])) return Match::kAhead;
+    if (copy_.contains(held, offered->end.heads[store::kMainBranch])) return Match::kAhead;
     return is_trimmed(held) && held.start.seq > offered->end.seq ? Match::kUnseen
                                                                  : Match::kDiverged;
   }
 
-  static bool can_share(const Epoch& held, const Epoch& offered) {
+  static bool can_share(const store::Epoch& held, const store::Epoch& offered) {
     return is_trimmed(held) || is_trimmed(offered) ||
            (held.start.heads == offered.start.heads && held.is_adopted == offered.is_adopted);
   }
 
   /// Fills rewound_.
   Result<void> find_common_commits() {
-    for (Epoch epoch : copy_.epochs()) {
-      const Epoch* offered = find_epoch(manifest_.epochs, epoch.number);
+    for (store::Epoch epoch : copy_.epochs()) {
+      const store::Epoch* offered = find_epoch(manifest_.epochs, epoch.number);
       if (matches_[epoch.number] != Match::kDiverged || offered == nullptr ||
           !can_share(epoch, *offered))
         continue;
@@ -146,7 +150,7 @@ class Reconciler {
       for (std::uint64_t back = 0; back <= length;
            back = std::max(back + 1, std::min(back * 4, length - 1))) {
         const auto heads = VXS_TRY(chains.heads_before(back));
-        if (!heads && epoch.start.heads[kMainBranch].is_null()) break;
+        if (!heads && epoch.start.heads[store::kMainBranch].is_null()) break;
         epoch.end = VXS_TRY(boundary_at(copy_.objects(), heads.value_or(epoch.start.heads)));
         if (!VXS_TRY(source_.continues(epoch))) continue;
         rewound_.push_back(epoch);
@@ -160,8 +164,8 @@ class Reconciler {
   bool is_more_recent(bool is_related) {
     if (manifest_.epochs.empty() || (is_related && !std::ranges::includes(manifest_.rules, rules_)))
       return false;
-    for (const std::string& path : earlier_copies(copy_.files().path())) {
-      auto objects = ObjectStore::open(path);
+    for (const std::string& path : store::earlier_copies(copy_.files().path())) {
+      auto objects = store::ObjectStore::open(path);
       if (objects && boundary_at(*objects, manifest_.head.heads)) return false;
     }
     return copy_.epochs().empty() ||
@@ -170,8 +174,8 @@ class Reconciler {
   }
 
   Result<void> apply_deletions() {
-    std::vector<Epoch> kept = copy_.epochs();
-    if (std::erase_if(kept, [this](const Epoch& epoch) {
+    std::vector<store::Epoch> kept = copy_.epochs();
+    if (std::erase_if(kept, [this](const store::Epoch& epoch) {
           return matches_[epoch.number] == Match::kDeleted;
         }) == 0)
       return {};
@@ -180,9 +184,9 @@ class Reconciler {
 
   Result<void> resolve_conflict(bool is_related) {
     if (!copy_.epochs().empty() && !(is_ha_store_ && is_related)) VXS_TRY(copy_.keep_as_earlier());
-    std::vector<Epoch> kept;
-    for (const Epoch& epoch : copy_.epochs()) {
-      if (const Epoch* common = find_epoch(rewound_, epoch.number)) {
+    std::vector<store::Epoch> kept;
+    for (const store::Epoch& epoch : copy_.epochs()) {
+      if (const store::Epoch* common = find_epoch(rewound_, epoch.number)) {
         kept.push_back(*common);
         copy_.progress().rewound[epoch.number] = 1;
       } else if (is_related && matches_[epoch.number] != Match::kDiverged &&
@@ -191,7 +195,7 @@ class Reconciler {
       }
     }
     copy_.progress().evicted.clear();
-    copy_.progress().unindexed = Indexer::kMaxUnindexedCommits;
+    copy_.progress().unindexed = store::Indexer::kMaxUnindexedCommits;
     copy_.record().stamps.clear();
     VXS_TRY(copy_.progress().write(copy_.files()));
     return copy_.set_epochs(std::move(kept));
@@ -199,14 +203,15 @@ class Reconciler {
 
   /// `vxs redact` has scanned only the objects that the original has.
   Result<void> redact_own_objects() {
-    const auto is_news = [this](const MissingPeriod& period) {
-      return period.cause == LossCause::kRedaction && std::ranges::count(missing_, period) == 0;
+    const auto is_news = [this](const store::MissingPeriod& period) {
+      return period.cause == store::LossCause::kRedaction &&
+             std::ranges::count(missing_, period) == 0;
     };
     if (std::ranges::includes(rules_, manifest_.rules) &&
         std::ranges::none_of(manifest_.missing, is_news))
       return {};
-    std::vector<Epoch> unscanned = copy_.epochs();
-    std::erase_if(unscanned, [this](const Epoch& epoch) {
+    std::vector<store::Epoch> unscanned = copy_.epochs();
+    std::erase_if(unscanned, [this](const store::Epoch& epoch) {
       return !copy_.progress().rewound.contains(epoch.number) &&
              (manifest_.is_copy || matches_[epoch.number] == Match::kShared);
     });
@@ -232,29 +237,29 @@ class Reconciler {
     Rules rules = manifest_.rules;
     if (!is_source_authoritative_ || is_ha_store_) rules.insert(rules_.begin(), rules_.end());
     if (std::exchange(rules_, rules) != rules)
-      VXS_TRY(copy_.files().write_state(RedactionRules::kFile, format_rules(rules)));
+      VXS_TRY(copy_.files().write_state(store::RedactionRules::kFile, format_rules(rules)));
     return take_missing_periods();
   }
 
   Result<void> take_missing_periods() {
-    std::vector<MissingPeriod> all = manifest_.missing;
+    std::vector<store::MissingPeriod> all = manifest_.missing;
     if (!is_source_authoritative_) all.insert(all.end(), missing_.begin(), missing_.end());
-    for (Epoch epoch : manifest_.epochs) {
-      const Epoch* held = find_epoch(copy_.epochs(), epoch.number);
+    for (store::Epoch epoch : manifest_.epochs) {
+      const store::Epoch* held = find_epoch(copy_.epochs(), epoch.number);
       if (held != nullptr &&
           (held->end.heads == epoch.end.heads || epoch.number == manifest_.epochs.back().number))
         epoch.end = held->start;
-      all.push_back(MissingPeriod::of(epoch, LossCause::kNotCopied));
+      all.push_back(store::MissingPeriod::of(epoch, store::LossCause::kNotCopied));
     }
     // Later entries take precedence. A fixed order lets two copies that follow each other settle.
-    std::ranges::stable_sort(all, {}, [](const MissingPeriod& period) {
-      const bool is_removal = removes_epochs(period.cause);
-      return std::tuple(period.cause != LossCause::kNotCopied,
-                        is_removal ? period.cause : LossCause::kUnknown,
+    std::ranges::stable_sort(all, {}, [](const store::MissingPeriod& period) {
+      const bool is_removal = store::removes_epochs(period.cause);
+      return std::tuple(period.cause != store::LossCause::kNotCopied,
+                        is_removal ? period.cause : store::LossCause::kUnknown,
                         is_removal ? period.first : 0);
     });
-    std::vector<MissingPeriod> periods;
-    for (const MissingPeriod& period : all) add_missing_period(periods, period);
+    std::vector<store::MissingPeriod> periods;
+    for (const store::MissingPeriod& period : all) store::add_missing_period(periods, period);
     return copy_.set_missing(periods);
   }
 
@@ -262,10 +267,10 @@ class Reconciler {
   Source& source_;
   const Manifest& manifest_;
   const bool is_ha_store_;
-  std::vector<MissingPeriod> missing_;  // The copy's, before any change.
+  std::vector<store::MissingPeriod> missing_;  // The copy's, before any change.
   Rules rules_;
-  std::map<EpochNumber, Match> matches_;
-  std::vector<Epoch> rewound_;  // The parts of diverged epochs that the source has too.
+  std::map<store::EpochNumber, Match> matches_;
+  std::vector<store::Epoch> rewound_;  // The parts of diverged epochs that the source has too.
   // The manifest replaces the copy's lists, instead of adding to them.
   bool is_source_authoritative_ = false;
 };
@@ -276,4 +281,4 @@ Result<SourceStatus> reconcile(Copy& copy, Source& source, bool is_ha_store) {
   return Reconciler(copy, source, is_ha_store).run();
 }
 
-}  // namespace vxs::store::copies
+}  // namespace vxs::replication::copy_worker

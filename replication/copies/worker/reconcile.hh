@@ -11,7 +11,7 @@
 
 #include "replication/copies/worker/source.hh"
 
-namespace vxs::store::copies {
+namespace vxs::replication::copy_worker {
 
 enum class SourceStatus : std::uint8_t {
   kCurrent,   ///< The source has all changes that the copy has.
@@ -23,4 +23,4 @@ enum class SourceStatus : std::uint8_t {
 /// that have diverged. Afterwards, Progress::sizes lists the epochs that may be fetched.
 [[nodiscard]] Result<SourceStatus> reconcile(Copy& copy, Source& source, bool is_ha_store);
 
-}  // namespace vxs::store::copies
+}  // namespace vxs::replication::copy_worker
