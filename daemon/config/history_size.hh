@@ -27,8 +27,8 @@ namespace vxs::config {
   return bytes == 0 ? ceiling : std::min(bytes, ceiling);
 }
 
-/// Returns the history quota of each guest, which is both its burst and its daily refill, or 0 if
-/// the quota is disabled. `max_bytes` is a result of history_max_bytes().
+/// Returns the history quota of each guest, which is both its burst and its daily (in memory,
+/// hourly) refill, or 0 if it is disabled. `max_bytes` is a result of history_max_bytes().
 [[nodiscard]] inline std::uint64_t guest_quota_bytes(std::uint64_t guest_burst,
                                                      std::uint64_t max_bytes) noexcept {
   constexpr std::uint64_t kQuotasPerSizeLimit = 64;

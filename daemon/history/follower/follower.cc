@@ -175,7 +175,9 @@ Result<void> Follower::acquire_directory() {
   options_.guest_burst_bytes = config::guest_quota_bytes(
       follow.guest_burst_bytes(),
       space.total == 0 ? options_.max_size : std::min(options_.max_size, space.total));
-  options_.guest_bytes_per_day = options_.guest_burst_bytes;
+  // A daily refill preserves a week of history, which is more than a history in memory can hold.
+  const std::uint64_t refills_per_day = follow.in_memory() ? 24 : 1;
+  options_.guest_bytes_per_day = options_.guest_burst_bytes * refills_per_day;
   shares_file_system_with_journal_ =
       on_same_file_system(options_.repository, follow.journal_directory());
   const auto [user, warning] =
@@ -268,12 +270,12 @@ void Follower::report_progress(store::HistoryWriter& writer) {
   for (const DomId domid : writer.take_newly_over_quota()) {
     daemon_.log(
         kError,
-        fmt::format("history: dom{0} exceeded its history quota (burst {1}, then {2} per "
-                    "day). Its values are omitted, and the nodes it creates and removes are "
+        fmt::format("history: dom{0} exceeded its history quota (burst {1}, then {1} per "
+                    "{2}). Its values are omitted, and the nodes it creates and removes are "
                     "aggregated into at most one commit per minute. Run 'vxs log --by dom{0}' to "
                     "see its changes; raise {3} in [history] to allow more",
                     domid, format_size(options_.guest_burst_bytes),
-                    format_size(options_.guest_bytes_per_day),
+                    task_.follow().in_memory() ? "hour" : "day",
                     options_.guest_burst_bytes < task_.follow().guest_burst_bytes()
                         ? "max-size"
                         : "guest-burst"));

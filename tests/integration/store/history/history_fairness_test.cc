@@ -291,26 +291,47 @@ TEST_F(HistoryFairnessTest, InvalidatingDeviceStatesIsBounded) {
   EXPECT_LT(writer->stats().bytes - before, 3 * kReserve);
 }
 
-// The guarantee in docs/reference/git-format.md, for the smallest max-size.
-TEST_F(HistoryFairnessTest, GuestAddsAtMostAThirdOfTheSizeLimitInAWeek) {
-  constexpr std::uint64_t kMaxSize = 64U << 20U;
-  burst_bytes = bytes_per_day = kMaxSize / 64;
-  limit_size(kMaxSize);
-  scenario.time_step_us = store::HistoryQuota::kDayUs / 1500;
-  for (DomId domid = 10; domid < 17; ++domid) {  // One boot per day.
-    boot(domid, 1);
-    for (int i = 0; i < 500; ++i) {
-      // Random names are also expensive in the index.
-      scenario.write(home(domid) + "/data/" + random_text(200), random_text(800), domid);
-      scenario.write(home(domid) + "/error/" + random_text(100), "1", domid);
-      scenario.conflict({{store::ChangeKind::kWrite, "/tool/x", random_text(2000), {}}}, domid,
-                        scenario.last_seq(), "/tool/x", 0);
-      if (i % 50 == 0) flush();
+/// Tests the guarantee in docs/reference/git-format.md, for the smallest max-size on a disk.
+class GuaranteedRetentionTest : public HistoryFairnessTest {
+ protected:
+  static constexpr std::uint64_t kMaxSize = 64U << 20U;
+
+  /// For seven refills of the quota, a guest boots, creates nodes whose names have `name_bytes` in
+  /// total, and floods the history with changes and failed transactions.
+  void attack(std::int64_t refills_per_day, std::size_t name_bytes) {
+    constexpr std::size_t kRounds = 500, kRecordsPerRound = 5;
+    burst_bytes = kMaxSize / 64;
+    bytes_per_day = burst_bytes * static_cast<std::uint64_t>(refills_per_day);
+    limit_size(kMaxSize);
+    scenario.time_step_us = store::HistoryQuota::kDayUs / refills_per_day /
+                            static_cast<std::int64_t>(kRounds * kRecordsPerRound);
+    for (DomId domid = 10; domid < 17; ++domid) {
+      boot(domid, 1);
+      for (std::size_t i = 0; i < kRounds; ++i) {
+        // Random names are also expensive in the index.
+        scenario.write(home(domid) + "/data/" + random_text(200), random_text(800), domid);
+        scenario.write(home(domid) + "/error/" + random_text(100), "1", domid);
+        scenario.conflict({{store::ChangeKind::kWrite, "/tool/x", random_text(2000), {}}}, domid,
+                          scenario.last_seq(), "/tool/x", 0);
+        for (const char* parent : {"/a/", "/b/"})
+          scenario.write(home(domid) + parent + random_text(name_bytes / kRounds / 2), "", domid);
+        if (i % 50 == 0) flush();
+      }
+      if (domid == 16) flush_aggregate();
+      destroy(domid);
     }
-    destroy(domid);
+    std::printf("  %ju bytes in seven refills\n", disk_bytes());
+    EXPECT_GT(writer->stats().bytes, 7 * burst_bytes);
   }
-  std::printf("  %ju bytes in a week\n", disk_bytes());
-  EXPECT_GT(writer->stats().bytes, 7 * bytes_per_day);
+};
+
+TEST_F(GuaranteedRetentionTest, GuestAddsAtMostAThirdOfTheSizeLimitInAWeek) {
+  attack(1, kMaxSize / 128);
+  EXPECT_LT(disk_bytes(), kMaxSize / 3);
+}
+
+TEST_F(GuaranteedRetentionTest, GuestAddsAtMostAThirdOfAHistoryInMemoryInSevenHours) {
+  attack(24, kMaxSize / 32);
   EXPECT_LT(disk_bytes(), kMaxSize / 3);
 }
 

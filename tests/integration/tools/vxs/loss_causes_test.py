@@ -68,15 +68,43 @@ class Reset(HostTest):
         for answer in self.answers():
             self.assertNotRegex(answer, "missing|gap")
 
-    def test_reboot_ends_the_quota_problem(self):
+    def exceed_history_quota(self, guest):
         self.host.configure(guest_burst="1M")
         for number in range(1500):
-            self.host.guests[0].call(Type.WRITE, f"data/{number % 500}", os.urandom(950).hex())
+            guest.call(Type.WRITE, f"data/{number % 500}", os.urandom(950).hex())
         self.host.sync()
         self.assertIn('{problem="history-quota-exceeded"} 1', self.text("metrics"))
+
+    def is_recorded_after(self, duration, guest):
+        self.host.advance(duration)
+        value = os.urandom(8).hex()
+        guest.call(Type.WRITE, "data/probe", value)
+        self.host.sync()
+        return value in self.text("read", f"{guest.home}/data/probe")
+
+    def test_reboot_ends_the_quota_problem(self):
+        self.exceed_history_quota(self.host.guests[0])
         self.reboot()
         self.host.sync()
         self.assertIn('{problem="history-quota-exceeded"} 0', self.text("metrics"))
+
+    def test_quota_refills_in_an_hour_only_in_memory(self):
+        self.exceed_history_quota(self.host.guests[0])
+        self.assertFalse(self.is_recorded_after(HOUR, self.host.guests[0]))
+
+        self.host.shut_down()
+        self.host.configure(storage="memory")
+        self.boot()
+        guest = self.host.start_vm("web")
+        self.assertTrue(self.is_recorded_after(SECOND, guest), "a new history has new quotas")
+        self.exceed_history_quota(guest)
+        self.assertIn("then 1 MiB per hour", self.host.log())
+
+        # The next history process reads the saved state. The guest recovers at a quarter of its quota.
+        self.host.configure(max_age="30d")
+        self.assertFalse(self.is_recorded_after(SECOND, guest))
+        self.assertFalse(self.is_recorded_after(10 * MINUTE, guest))
+        self.assertTrue(self.is_recorded_after(10 * MINUTE, guest))
 
     def test_power_cut(self):
         self.host.cut_power()
