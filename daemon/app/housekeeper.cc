@@ -5,7 +5,7 @@
 namespace vxs::daemon {
 namespace {
 
-/// Also the interval between the history's publications.
+/// Also the interval between calls to HistoryProcess::publish_periodically().
 constexpr std::chrono::seconds kPeriodicInterval{10};
 constexpr std::chrono::milliseconds kTickInterval{250};
 /// The margin prevents a timer that fires early from missing Lifecycle::refresh_handles_if_due().
@@ -72,8 +72,7 @@ void Housekeeper::run_periodic_work() {
   since_publication_ += interval;
   if (since_publication_ + interval > kPeriodicInterval) {
     since_publication_ = {};
-    if (auto* process = deps_.history.process(); process != nullptr && process->is_lagging())
-      process->publish_soon();
+    if (auto* process = deps_.history.process()) process->publish_periodically();
   }
   deps_.history.update();
   tick();

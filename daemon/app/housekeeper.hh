@@ -52,7 +52,7 @@ class Housekeeper {
   Scheduler::Task tick_{deps_.scheduler, [this] { tick(); }};
   Scheduler::Task host_check_{deps_.scheduler, [this] { check_host(); }};
   Scheduler::Task periodic_{deps_.scheduler, [this] { run_periodic_work(); }};
-  /// The time covered by run_periodic_work() since it last made the history publish.
+  /// The time covered by run_periodic_work() since it last called publish_periodically().
   std::chrono::microseconds since_publication_{0};
   std::uint64_t checked_requests_ = 0;  ///< socket requests at the last check_host()
 };

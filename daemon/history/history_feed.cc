@@ -1,5 +1,6 @@
 #include "daemon/history/history_feed.hh"
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <utility>
@@ -12,7 +13,8 @@
 namespace vxs::daemon {
 namespace {
 
-/// The process is woken before its next publication if this much is waiting for it.
+/// If this much is waiting for the process, it is woken before its next publication, and that
+/// publication is not deferred.
 constexpr Seq kBatchRecords = 1024;
 constexpr std::uint64_t kBatchBytes = 256U << 10;
 
@@ -40,7 +42,7 @@ HistoryFeed::HistoryFeed(Dependencies deps, std::optional<history::HistoryStartI
   }
   const auto on_durable = [this](Seq seq) {
     shared_ ? shared_->update() : journal_.history_done(seq);
-    server_.accounts().trim_history_backlog(seq);
+    server_.accounts().trim_history_backlog(std::min(process_->settled_seq(), journal_.last_seq()));
   };
   process_.emplace(
       history::HistoryProcess::Dependencies{
@@ -59,7 +61,10 @@ HistoryFeed::HistoryFeed(Dependencies deps, std::optional<history::HistoryStartI
 }
 
 bool HistoryFeed::needs_update() const {
-  if (process_ && process_->needs_tick()) return true;
+  return (process_ && process_->needs_tick()) || has_full_batch();
+}
+
+bool HistoryFeed::has_full_batch() const {
   const Seq records = journal_.last_seq() - batch_start_seq_;
   if (records == 0) return false;
   // A checkpoint reduces the byte count.
@@ -69,6 +74,7 @@ bool HistoryFeed::needs_update() const {
 }
 
 void HistoryFeed::update() {
+  if (process_ && has_full_batch()) process_->end_deferral();
   batch_start_seq_ = journal_.last_seq();
   batch_start_bytes_ = journal_.bytes_since_checkpoint();
   if (process_) process_->tick();
@@ -119,6 +125,7 @@ void HistoryFeed::relieve_backlog() {
 void HistoryFeed::release_checkpointed_records(Seq seq) {
   if (!process_) return journal_.history_done(seq);
   if (is_suspended(*process_)) return relieve_backlog();
+  if (process_->durable_seq() < seq) process_->end_deferral();  // It alone holds the segments now.
   // A lagging history must never make writes fail, so records that it has not consumed in time are
   // discarded and become a single gap commit. The threshold for discarding is higher while the
   // history is making progress, because guests are then throttled to wait for it and only other

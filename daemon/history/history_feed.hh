@@ -60,6 +60,8 @@ class HistoryFeed {
   [[nodiscard]] store::LossCause gap_cause() const;
 
  private:
+  [[nodiscard]] bool has_full_batch() const;
+
   const config::Config& config_;
   Server& server_;
   store::Journal& journal_;

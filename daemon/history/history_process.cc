@@ -42,6 +42,8 @@ constexpr unsigned kMaxHangDoublings = 6;
 constexpr std::chrono::seconds kStartRetryDelay = 2s;
 /// An idle process that has run for this long is not part of a series of failures.
 constexpr std::chrono::seconds kStableAfter = 10s;
+/// The first publish_periodically() after this time is at most about a minute after its start.
+constexpr std::chrono::seconds kMinDeferral = 51s;
 
 /// The settings that a process keeps until it exits.
 using FixedSettings = std::tuple<KeepFree, std::chrono::seconds, std::uint64_t>;
@@ -97,6 +99,17 @@ bool HistoryProcess::is_progressing() const {
          deps_.now() - last_progress_at_ < deps_.hang_timeout / 2;
 }
 
+void HistoryProcess::publish_periodically() {
+  if (durable_seq() >= deps_.journal.durable_seq()) {
+    deferral_start_ = deps_.now();
+  } else if (durable_seq() < required_seq_ || deps_.now() - deferral_start_ >= kMinDeferral) {
+    publish_soon();
+  } else if (is_lagging()) {
+    urgent_requested_ = true;
+    send_update();
+  }
+}
+
 void HistoryProcess::publish_soon() {
   publish_requested_ = true;
   send_update();
@@ -118,7 +131,7 @@ std::uint64_t HistoryProcess::add_command(std::vector<std::string> args) {
 void HistoryProcess::tick() {
   const Clock::time_point now = deps_.now();
   if (!is_lagging()) last_progress_at_ = now;
-  lag_meter_.sample(durable_seq(), deps_.journal.durable_seq(), now);
+  lag_meter_.sample(settled_seq(), deps_.journal.durable_seq(), now);
   if (is_connected()) {
     if (!is_lagging() && commands_.next() == nullptr && !running_->is_outdated) {
       running_->last_heard_at = now;
@@ -216,6 +229,7 @@ void HistoryProcess::handle_start_failure(const Error& error) {
 }
 
 void HistoryProcess::disconnect() {
+  deferred_seq_ = 0;
   running_->readable = {};
   running_->channel = {};
   running_->process.kill();
@@ -295,6 +309,9 @@ void HistoryProcess::handle_progress(const pb::Progress& progress) {
   status_.confinement = progress.confinement();
   status_.user = protocol::escaped(progress.user().substr(0, kMaxUserBytes));
   status_.file_system_bytes = progress.file_system_bytes();
+  const Seq previous_seq = settled_seq();
+  deferred_seq_ = std::min<Seq>(progress.deferred_seq(), deps_.journal.durable_seq());
+  if (settled_seq() > previous_seq) last_progress_at_ = deps_.now();
   if (progress.has_durable_seq()) {
     if (std::exchange(status_.durable_seq, progress.durable_seq()) != progress.durable_seq()) {
       last_progress_at_ = deps_.now();
@@ -413,10 +430,17 @@ void HistoryProcess::send_update() {
     awaited_seq_.reset();
     publish_requested_ = true;
   }
+  if (publish_requested_) {
+    end_deferral();
+    deferral_start_ = deps_.now();
+  }
   pb::Update update = make_update();
   std::string state = update.SerializeAsString();
-  if (state == running_->last_update && !publish_requested_ && !running_->reply) return;
+  if (state == running_->last_update && !publish_requested_ && !urgent_requested_ &&
+      !running_->reply)
+    return;
   update.set_publish(publish_requested_);
+  update.set_publish_urgent(urgent_requested_);
   if (running_->reply) *update.mutable_reply() = *running_->reply;
   if (const auto sent = running_->channel.send(update, running_->reply_file.get()); !sent) {
     if (sent.error() != EMSGSIZE) return;  // receive() notices if the process has exited
@@ -426,7 +450,7 @@ void HistoryProcess::send_update() {
   running_->last_update = std::move(state);
   running_->reply.reset();
   running_->reply_file.reset();
-  publish_requested_ = false;
+  publish_requested_ = urgent_requested_ = false;
 }
 
 }  // namespace vxs::daemon::history

@@ -4,6 +4,7 @@
 // repository's file system to it.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <functional>
@@ -72,7 +73,7 @@ class HistoryProcess {
     /// HistoryStartInfo::imported_seq instead.
     std::function<Snapshot()> take_snapshot;
     /// Reports that the history no longer needs the journal records up to this sequence number,
-    /// because they are in the repository.
+    /// because they are in the repository. settled_seq() may have advanced too.
     std::function<void(Seq)> on_durable;
     /// The process is killed if it is silent for this long although it has records to write. It
     /// counts as stalled after half of this time; a single fsync can take 12 s on a busy disk.
@@ -114,8 +115,12 @@ class HistoryProcess {
   /// `timeout`, but gives up after a twentieth of that if thousands of records are still unread;
   /// the next start processes the remaining records. Calls `pump` repeatedly while waiting.
   void stop(std::chrono::milliseconds timeout, const std::function<void()>& pump);
-  /// Requests that all currently durable records be published promptly instead of within ten
-  /// seconds.
+  /// Call it every ten seconds. Has the waiting records published, but only once a minute while all
+  /// of them are guests' own (see is_urgent()), so that a trickle does not wear out the disk.
+  void publish_periodically();
+  /// Makes the next publish_periodically() publish the currently durable records in any case.
+  void end_deferral() { required_seq_ = deps_.journal.durable_seq(); }
+  /// Requests that all currently durable records be published promptly.
   void publish_soon();
   /// Like publish_soon(), and also covers the next record, which the reader may be waiting for.
   void publish_for_reader();
@@ -134,10 +139,15 @@ class HistoryProcess {
   [[nodiscard]] bool is_stalled() const {
     return status_.state == State::kWriting && is_lagging() && !is_progressing();
   }
-  /// Returns how long the oldest record that is not in the repository has been waiting.
-  [[nodiscard]] Clock::duration lag() const { return lag_meter_.lag(durable_seq(), deps_.now()); }
-  /// Returns true if some durable records are not in the repository yet.
-  [[nodiscard]] bool is_lagging() const { return durable_seq() < deps_.journal.durable_seq(); }
+  /// Returns the record up to which all are either in the repository or deliberately deferred. The
+  /// lag, stalls and hangs concern only later records. It falls back to durable_seq() when the
+  /// deferral ends.
+  [[nodiscard]] Seq settled_seq() const noexcept {
+    return durable_seq() < required_seq_ ? durable_seq() : std::max(durable_seq(), deferred_seq_);
+  }
+  /// Returns how long the oldest record after settled_seq() has been waiting.
+  [[nodiscard]] Clock::duration lag() const { return lag_meter_.lag(settled_seq(), deps_.now()); }
+  [[nodiscard]] bool is_lagging() const { return settled_seq() < deps_.journal.durable_seq(); }
   [[nodiscard]] const Status& status() const noexcept { return status_; }
   [[nodiscard]] Seq durable_seq() const noexcept { return status_.durable_seq; }
   /// Returns 0 while no process is running.
@@ -172,6 +182,11 @@ class HistoryProcess {
   Status status_;
   CommandQueue commands_;
   bool publish_requested_ = false;
+  bool urgent_requested_ = false;  ///< See Update.publish_urgent.
+  Seq deferred_seq_ = 0;           ///< As reported by the running process.
+  Seq required_seq_ = 0;           ///< The records up to this one may not be deferred.
+  /// All records before this time have been published, or their publication has been requested.
+  Clock::time_point deferral_start_ = deps_.now();
   /// The first record after the last publish_for_reader(), until the process has been told of it.
   std::optional<Seq> awaited_seq_;
   bool is_paused_ = false;

@@ -46,6 +46,7 @@ void DaemonLink::receive_updates(std::chrono::milliseconds timeout) {
     if (!received) exit_without_daemon();
     if (!*received) return;
     publish_requested_ |= update.publish();
+    urgent_requested_ |= update.publish_urgent();
     redaction_changed_ |= !std::ranges::equal(update.redact(), state_.redact());
     if (update.has_reply()) {
       reply_ = update.reply();

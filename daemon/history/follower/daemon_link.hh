@@ -31,6 +31,7 @@ class DaemonLink final : public store::SegmentSource {
   [[nodiscard]] const pb::Update& state() const noexcept { return state_; }
   /// These return true once after an update has asked for publication or changed the rules.
   [[nodiscard]] bool take_publish_request() { return std::exchange(publish_requested_, false); }
+  [[nodiscard]] bool take_urgent_request() { return std::exchange(urgent_requested_, false); }
   [[nodiscard]] bool take_redaction_change() { return std::exchange(redaction_changed_, false); }
 
   /// Returns the daemon's newest durable state. `stats` and `perms` must outlive it.
@@ -49,6 +50,7 @@ class DaemonLink final : public store::SegmentSource {
   Channel channel_;
   pb::Update state_;
   bool publish_requested_ = false;
+  bool urgent_requested_ = false;
   bool redaction_changed_ = false;
   bool updated_by_request_ = false;  ///< The caller of receive_updates() has not seen state_ yet.
   std::optional<pb::Reply> reply_;

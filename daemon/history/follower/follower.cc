@@ -294,6 +294,7 @@ void Follower::report_progress(store::HistoryWriter& writer) {
 // --- Errors -----------------------------------------------------------------
 
 bool Follower::fail(const Error& error) {
+  progress_.clear_deferred_seq();
   if (error.code == store::HistoryWriter::kNeedsRepair && ++repairs_ <= kMaxImmediateRepairs) {
     reopen_immediately_ = true;
     return false;
@@ -633,7 +634,7 @@ Result<Follower::BatchResult> Follower::read_records(store::HistoryWriter& write
                                                      PublishScheduler& scheduler) {
   Result<void> added;
   const auto add = [&](const store::Record& record) {
-    scheduler.add_record();
+    scheduler.add_record(is_urgent(record, options_.exempt_domains));
     update_redaction_rules(writer);
     added = writer.add(record);
   };
@@ -653,7 +654,7 @@ Result<Follower::BatchResult> Follower::read_records(store::HistoryWriter& write
 bool Follower::publish_if_due(store::HistoryWriter& writer, BatchResult batch_result, bool is_final,
                               PublishScheduler& scheduler) {
   const bool at_end = batch_result == BatchResult::kEnd;
-  if (at_end && (is_final || !scheduler.has_unpublished())) {
+  if (at_end && (is_final || !scheduler.has_unpublished() || scheduler.is_deferring())) {
     const auto written =
         writer.flush_aggregate(is_final ? store::HistoryWriter::kShutdownTime : unix_time_us());
     if (!written) return fail(written.error());
@@ -672,6 +673,7 @@ bool Follower::follow(store::HistoryWriter& writer) {
     poll_daemon();
     if (is_directory_replaced()) return true;
     if (daemon_.take_publish_request()) scheduler.request_publish();
+    if (daemon_.take_urgent_request()) scheduler.request_urgent();
     if (!recover_lost_aggregate(writer, *tail, scheduler)) return false;
     writer.set_lag(scheduler.lag().count());
     const auto executed = execute_command(writer);
@@ -709,7 +711,11 @@ bool Follower::follow(store::HistoryWriter& writer) {
         scheduler.request_publish();
         continue;
       }
+      scheduler.mark_idle();
       scheduler.release_memory_if_idle(writer);
+    } else if (scheduler.is_deferring()) {
+      progress_.set_deferred_seq(tail->position() - 1);
+      report_progress(writer);
     }
     const bool may_have_aggregate = !progress_.over_quota_domains().empty();
     const std::chrono::milliseconds wait_time = scheduler.wait_time();

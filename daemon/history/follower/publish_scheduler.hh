@@ -7,19 +7,45 @@
 #include <chrono>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <utility>
+#include <variant>
 
 #include "daemon/process/heap.hh"
 #include "store/history/writer/history_writer.hh"
 
 namespace vxs::daemon::history {
 
+/// Returns false for a guest's own changes, failed transactions, watches and refused requests,
+/// whose publication can be deferred. A guest is any domain that is not in `exempt_domains`.
+[[nodiscard]] inline bool is_urgent(const store::Record& record,
+                                    std::span<const DomId> exempt_domains) {
+  const auto is_exempt = [&](DomId domid) {
+    return std::ranges::count(exempt_domains, domid) != 0;
+  };
+  const auto is_guest = [&](const store::Origin& origin) {
+    return origin.connection != 0 && !is_exempt(origin.domid);
+  };
+  if (const auto* commit = std::get_if<store::CommitRecord>(&record))
+    return commit->kind == store::CommitKind::kDaemon || !is_guest(commit->origin);
+  if (const auto* attempt = std::get_if<store::AttemptRecord>(&record))
+    return !is_guest(attempt->origin);
+  const auto* state = std::get_if<store::StateRecord>(&record);
+  if (state == nullptr) return true;
+  if (const auto* refusal = std::get_if<store::RequestRefused>(&state->change))
+    return is_exempt(refusal->domid);
+  const auto* reset = std::get_if<store::ConnectionReset>(&state->change);
+  return (reset != nullptr && reset->ring_disabled) || !is_guest(state->watcher);
+}
+
 /// Tracks one HistoryWriter from the time it is opened. Not thread-safe.
 class PublishScheduler {
  public:
-  /// The default interval between publications. It is long because each publication costs a pack,
-  /// an index and several syncs, regardless of its size.
+  /// The longest wait of urgent data, and of other data. They are long because each publication
+  /// costs a pack, an index and several syncs, regardless of its size. The daemon normally requests
+  /// publication earlier; see HistoryProcess::publish_periodically().
   static constexpr std::chrono::seconds kPublishInterval{10};
+  static constexpr std::chrono::seconds kDeferredInterval{60};
   /// The minimum interval between publications after request_publish().
   static constexpr std::chrono::milliseconds kMinPublishInterval{250};
   /// The longest sleep. Superseded packs and commits beyond max-age expire without a message from
@@ -40,28 +66,40 @@ class PublishScheduler {
   static constexpr unsigned kBatchesBeforeLag = 8;
 
   /// Call when a record is added to the writer.
-  void add_record() {
+  void add_record(bool is_urgent) {
     const bool is_new_batch =
         !unpublished_since_ && active_at_ && Clock::now() - *active_at_ > kIdleAfterBurst;
     if (is_new_batch && records_ < kBurstRecords) records_ = 0;
     ++records_;
     ++backlog_records_;
-    mark_unpublished();
-  }
-  /// Call when the writer gets unpublished data other than a record.
-  void mark_unpublished() {
     if (!unpublished_since_) unpublished_since_ = Clock::now();
+    if (is_urgent) mark_unpublished();
+  }
+  /// Call when the writer gets unpublished data other than a record. Such data is urgent.
+  void mark_unpublished() {
+    if (!urgent_since_) urgent_since_ = Clock::now();
+    if (!unpublished_since_) unpublished_since_ = urgent_since_;
   }
   /// Requests early publication of the records that are currently in the journal.
-  void request_publish() noexcept { publish_requested_ = true; }
+  void request_publish() noexcept { request_ = Request::kAll; }
+  /// Like request_publish(), but takes effect only once there is urgent data.
+  void request_urgent() noexcept { request_ = std::max(request_, Request::kUrgent); }
+  /// Call when nothing is left to publish or maintain, so that an earlier request does not apply to
+  /// guests' later records.
+  void mark_idle() noexcept { request_ = std::min(request_, Request::kUrgent); }
   /// Call when publishing. `is_caught_up` means that the writer has received every record in the
   /// journal.
   void on_publish(bool is_caught_up) {
     unpublished_since_.reset();
+    urgent_since_.reset();
     active_at_ = published_at_ = Clock::now();
-    if (is_caught_up) publish_requested_ = false;
+    if (is_caught_up) request_ = Request::kNone;
   }
   [[nodiscard]] bool has_unpublished() const noexcept { return unpublished_since_.has_value(); }
+  /// Returns true if there is unpublished data, none of which is urgent or has been requested.
+  [[nodiscard]] bool is_deferring() const noexcept {
+    return has_unpublished() && !urgent_since_ && request_ != Request::kAll;
+  }
   /// REQUIRES: has_unpublished().
   [[nodiscard]] bool is_due() const {
     assert(has_unpublished());
@@ -107,21 +145,24 @@ class PublishScheduler {
  private:
   using Clock = std::chrono::steady_clock;
   using OptionalTime = std::optional<Clock::time_point>;
+  enum class Request : std::uint8_t { kNone, kUrgent, kAll };
 
   [[nodiscard]] Clock::time_point due_at() const {
-    return publish_requested_ ? published_at_ + kMinPublishInterval
-                              : *unpublished_since_ + kPublishInterval;
+    const Clock::time_point latest = *unpublished_since_ + kDeferredInterval;
+    if (is_deferring()) return latest;
+    if (request_ != Request::kNone) return published_at_ + kMinPublishInterval;
+    return std::min(latest, *urgent_since_ + kPublishInterval);
   }
 
   [[nodiscard]] Clock::time_point idle_at() const {
     return *active_at_ + (records_ >= kBurstRecords ? kIdleAfterBurst : kIdleAfter);
   }
 
-  OptionalTime unpublished_since_;
+  OptionalTime unpublished_since_, urgent_since_;
   Clock::time_point published_at_{};
-  /// Initially true, because the previous daemon may have crashed without publishing. This lets the
+  /// Initially kAll, because the previous daemon may have crashed without publishing. This lets the
   /// history advance even if every daemon runs for less than kPublishInterval.
-  bool publish_requested_ = true;
+  Request request_ = Request::kAll;
   OptionalTime behind_since_;
   std::uint64_t backlog_records_ = 0, backlog_batches_ = 0;  ///< Since mark_caught_up().
   OptionalTime active_at_ = Clock::now();  ///< Empty once the memory has been released.

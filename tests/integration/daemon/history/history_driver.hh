@@ -89,8 +89,9 @@ class HistoryDriver {
   }
   // From now on, only advance() moves the daemon's clock. The child process keeps the real one.
   void freeze_clock() { frozen_time_ = now(); }
+  void advance_without_tick(std::chrono::milliseconds time) { frozen_time_.value() += time; }
   void advance(std::chrono::milliseconds time) {
-    frozen_time_.value() += time;
+    advance_without_tick(time);
     process_.tick();
   }
   bool advance_until_restart() {

@@ -13,9 +13,11 @@
 #include <fstream>
 #include <memory>
 #include <random>
+#include <set>
 #include <string>
 #include <vector>
 
+#include "daemon/history/follower/publish_scheduler.hh"
 #include "store/base/packet.hh"
 #include "store/journal/writer/open_journal.hh"
 #include "tests/integration/daemon/history/history_driver.hh"
@@ -76,6 +78,20 @@ class HistoryProcessTest : public testing::Test {
       ASSERT_TRUE(journal_->append(store::CommitRecord{
           .seq = journal_->last_seq() + 1, .time_us = 1'700'000'000'000'000, .changes = changes}));
     }
+  }
+
+  // Appends a write by `domid` to the node that the first commit() has created.
+  void write_as(DomId domid) {
+    const std::string value = std::to_string(journal_->last_seq());
+    const std::vector<store::Change> changes = {{.kind = store::ChangeKind::kWrite,
+                                                 .implicit = false,
+                                                 .path = "/0",
+                                                 .value = value,
+                                                 .perms = {}}};
+    ASSERT_TRUE(journal_->append(store::CommitRecord{.seq = journal_->last_seq() + 1,
+                                                     .time_us = 1'700'000'000'000'000,
+                                                     .origin = {.domid = domid, .connection = 1},
+                                                     .changes = changes}));
   }
 
   [[nodiscard]] HistoryDriver start(HistoryStartInfo start_info = {}) {
@@ -391,6 +407,143 @@ TEST_F(HistoryProcessTest, CommandSurvivesRestart) {
   ASSERT_EQ(::kill(history->pid(), SIGKILL), 0);
   EXPECT_TRUE(history.run_until([&] { return history->command_status(id) != "pending"; }));
   EXPECT_EQ(history->command_status(id), "done");
+}
+
+// Neither the control domain nor the store domain is dom0, and the daemon's clock is simulated.
+class DeferredPublication : public HistoryProcessTest {
+ protected:
+  static constexpr DomId kGuest = 0, kControl = 3, kStore = 4;
+
+  void SetUp() override {
+    config_.control_domid = kControl;
+    config_.store_domid = kStore;
+    commit(1);
+    history_.emplace(config_, *journal_, tree_);
+    history().freeze_clock();
+    ASSERT_TRUE(history().run_until_durable(1));
+    wait_until_idle();
+  }
+  HistoryDriver& history() { return *history_; }
+  // Records that arrive during maintenance are published early.
+  void wait_until_idle() { support::wait_until_asleep(history()->pid()); }
+  // Does the daemon's periodic work ten seconds later.
+  void start_period() {
+    history().advance_without_tick(10s);
+    history()->publish_periodically();
+    history()->tick();
+  }
+  void run_period() {
+    start_period();
+    ASSERT_TRUE(history().run_until([&] { return !history()->is_lagging(); }));
+    wait_until_idle();
+  }
+
+  std::optional<HistoryDriver> history_;
+};
+
+TEST_F(DeferredPublication, GuestsWritesArePublishedOnceAMinuteWithoutLag) {
+  const pid_t pid = history()->pid();
+  std::set<Seq> publications;
+  for (int period = 1; period <= 60; ++period) {
+    for (int i = 0; i < 10; ++i) write_as(kGuest);
+    ASSERT_NO_FATAL_FAILURE(run_period());
+    publications.insert(history()->durable_seq());
+    EXPECT_LT(journal_->last_seq() - history()->durable_seq(), 60U);
+    EXPECT_EQ(history().released_seq(), history()->durable_seq());
+    EXPECT_EQ(history()->lag(), 0s);
+    EXPECT_TRUE(history()->is_progressing());
+  }
+  publications.erase(1);
+  EXPECT_EQ(publications.size(), 10U);
+  EXPECT_EQ(history()->pid(), pid);
+}
+
+TEST_F(DeferredPublication, ToolstackChangePublishesEverythingBeforeIt) {
+  for (const DomId domid : {kControl, kStore}) {
+    write_as(kGuest);
+    run_period();
+    EXPECT_LT(history()->durable_seq(), journal_->last_seq());
+    write_as(domid);
+    write_as(kGuest);
+    run_period();
+    EXPECT_EQ(history()->durable_seq(), journal_->last_seq());
+  }
+}
+
+TEST_F(DeferredPublication, ReaderAndShutdownEndTheDeferral) {
+  write_as(kGuest);
+  run_period();
+  history()->publish_for_reader();
+  EXPECT_TRUE(history()->is_lagging());
+  EXPECT_TRUE(history().run_until_durable(2));
+  write_as(kGuest);  // The reader may be waiting for this record.
+  EXPECT_TRUE(history().run_until_durable(3));
+  wait_until_idle();
+  write_as(kGuest);
+  run_period();
+  EXPECT_EQ(history()->durable_seq(), 3U);
+  history().stop();
+  EXPECT_EQ(history()->durable_seq(), 4U);
+}
+
+TEST_F(DeferredPublication, CrashLosesNoDeferredRecord) {
+  write_as(kGuest);
+  run_period();
+  ASSERT_EQ(::kill(history()->pid(), SIGKILL), 0);
+  ASSERT_TRUE(history().run_until_exits(1));
+  EXPECT_TRUE(history()->is_lagging());
+  history().advance(1s);
+  EXPECT_TRUE(history().run_until_durable(2));
+  EXPECT_EQ(history().snapshot_count(), 0);
+}
+
+TEST_F(DeferredPublication, ProcessThatHangsIsReplacedEvenWithoutFurtherRecords) {
+  write_as(kGuest);
+  run_period();
+  support::stop_process(history()->pid());
+  for (int period = 2; period <= 6; ++period) {
+    EXPECT_FALSE(history()->is_lagging());
+    start_period();
+  }
+  history().advance(HistoryDriver::kHangTimeout / 2);
+  EXPECT_TRUE(history()->is_stalled());
+  ASSERT_TRUE(history().advance_until_restart());
+  EXPECT_TRUE(history().run_until_durable(2));
+}
+
+TEST_F(DeferredPublication, RecordThatAHungProcessHasNotReadIsLag) {
+  write_as(kGuest);
+  run_period();
+  support::stop_process(history()->pid());
+  write_as(kGuest);
+  start_period();
+  history().advance(HistoryDriver::kHangTimeout / 2);
+  EXPECT_TRUE(history()->is_stalled());
+  EXPECT_EQ(history()->lag(), HistoryDriver::kHangTimeout / 2);
+}
+
+TEST(UrgentRecords, AreAllButGuestsOwn) {
+  const std::vector<DomId> exempt = {3, 4};
+  const auto is_urgent_state = [&](store::StateChange change, store::Origin watcher = {}) {
+    return is_urgent(store::StateRecord{.change = change, .watcher = watcher}, exempt);
+  };
+  for (const DomId domid : std::vector<DomId>{0, 3, 4, 5}) {
+    const store::Origin origin{.domid = domid, .connection = 1};
+    const bool is_exempt = domid == 3 || domid == 4;
+    EXPECT_EQ(is_urgent(store::CommitRecord{.origin = origin}, exempt), is_exempt);
+    EXPECT_EQ(is_urgent(store::AttemptRecord{.origin = origin}, exempt), is_exempt);
+    EXPECT_EQ(is_urgent_state(store::WatchAdded{}, origin), is_exempt);
+    EXPECT_EQ(is_urgent_state(store::WatchRemoved{}, origin), is_exempt);
+    EXPECT_EQ(is_urgent_state(store::ConnectionReset{}, origin), is_exempt);
+    EXPECT_EQ(is_urgent_state(store::RequestRefused{.domid = domid}), is_exempt);
+    EXPECT_TRUE(is_urgent(store::CommitRecord{.origin = origin, .kind = store::CommitKind::kDaemon},
+                          exempt));
+    EXPECT_TRUE(is_urgent_state(store::ConnectionReset{.ring_disabled = true}, origin));
+    EXPECT_TRUE(is_urgent_state(store::DomainIntroduced{.domid = domid}));
+    EXPECT_TRUE(is_urgent_state(store::DomainShutdown{.domid = domid}));
+    EXPECT_TRUE(is_urgent_state(store::DomainRemoved{.domid = domid}));
+  }
+  EXPECT_TRUE(is_urgent(store::StartRecord{}, exempt));
 }
 
 class HistoryOnSmallDisk : public HistoryProcessTest {
