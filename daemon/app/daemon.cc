@@ -180,7 +180,7 @@ void Daemon::add_control_commands() {
   const auto report_status = [sources](ControlArgs args) {
     return handle_status_command(sources, args);
   };
-  control.add(client::kStatusCommand, {.parameters = "", .run = report_status});
+  control.add(client::kStatusCommand, {.parameters = "[no-publish]", .run = report_status});
   if (resources_.lease) add_forwarding_commands(server(), journal_files().env());
 }
 

@@ -21,8 +21,14 @@
 
 namespace vxs::client {
 
-/// The CONTROL command whose reply is a Status. It takes no arguments.
+/// The CONTROL command whose reply is a Status. It also makes the daemon publish its history,
+/// unless it has the argument kNoPublishArgument, which 0.5.0 rejects with EINVAL.
 inline constexpr const char* kStatusCommand = "vxs-status";
+inline constexpr const char* kNoPublishArgument = "no-publish";
+
+/// Whether a status query makes the daemon publish its history. That writes to the disk, so
+/// periodic monitoring uses kNo.
+enum class Publish : bool { kNo, kYes };
 
 // A state that only a newer daemon defines is parsed as kUnknown.
 enum class JournalState : std::uint8_t { kUnknown, kOk, kFailing };

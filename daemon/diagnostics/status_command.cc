@@ -136,7 +136,6 @@ void add_history_status(const StatusSources& sources, Seq last_seq, client::Stat
     return;
   }
   const history::HistoryProcess::Status& stats = sources.history->status();
-  const Seq history_seq = sources.history->durable_seq();
   status.history_state =
       sources.history->is_stalled() ? HistoryState::kStalled : history_state(stats.state);
   if (const pid_t pid = sources.history->pid(); pid != 0)
@@ -147,8 +146,9 @@ void add_history_status(const StatusSources& sources, Seq last_seq, client::Stat
   }
   if (!stats.user.empty()) status.history_user = stats.user;
   status.history_repository = config.history_dir();
-  status.history_seq = history_seq;
-  status.history_lag_records = store::seq_distance(history_seq, last_seq).records;
+  status.history_seq = sources.history->durable_seq();
+  status.history_lag_records =
+      store::seq_distance(sources.history->settled_seq(), last_seq).records;
   status.history_lag_seconds = std::chrono::duration<double>(sources.history->lag()).count();
   status.history_commits = stats.commits;
   status.history_packs = stats.packs;
@@ -159,7 +159,9 @@ void add_history_status(const StatusSources& sources, Seq last_seq, client::Stat
 }  // namespace
 
 ControlResult handle_status_command(const StatusSources& sources, ControlArgs args) {
-  if (!args.empty()) return tl::unexpected(protocol::ErrorCode::kInval);
+  const bool publishes = args.empty();
+  if (!publishes && (args.size() != 1 || args[0] != client::kNoPublishArgument))
+    return tl::unexpected(protocol::ErrorCode::kInval);
   Server& server = sources.server;
   server.refusals().flush_for_query();
   client::Status status = server_status(server);
@@ -173,7 +175,7 @@ ControlResult handle_status_command(const StatusSources& sources, ControlArgs ar
     add_ring_slots(sources.session_area, status);
     add_zombies(server.zombies(), status);
   }
-  if (sources.history != nullptr) sources.history->publish_for_reader();
+  if (publishes && sources.history != nullptr) sources.history->publish_for_reader();
   add_history_status(sources, server.journal().last_seq(), status);
   return client::to_text(status);
 }

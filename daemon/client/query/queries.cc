@@ -135,9 +135,16 @@ std::string read_domain_name(xs_handle* store, std::uint64_t domid) {
   return name ? name->value_or("") : "";
 }
 
-Result<Status> query_daemon_status(const std::string& socket, std::chrono::milliseconds timeout) {
-  const std::string text = VXS_TRY(send_control_command(socket, kStatusCommand, {}, timeout));
-  Status status = parse_status(text);
+Result<Status> query_daemon_status(const std::string& socket, std::chrono::milliseconds timeout,
+                                   Publish publish) {
+  const std::string arguments =
+      publish == Publish::kNo ? std::string(kNoPublishArgument) + '\0' : "";
+  auto reply = send_control_command(socket, kStatusCommand, arguments, timeout);
+  // 0.5.0 rejects the argument with the same error as a stock daemon.
+  if (!reply && !arguments.empty() && is_stock_daemon_error(reply.error()))
+    reply = send_control_command(socket, kStatusCommand, {}, timeout);
+  if (!reply) return tl::unexpected(reply.error());
+  Status status = parse_status(*reply);
   if (!status.version) return not_vxenstored_error(socket);
   return status;
 }

@@ -28,7 +28,8 @@ inline constexpr std::chrono::milliseconds kReplyTimeout{5000};
 
 /// Returns the status of the daemon at `socket`. Waits up to `timeout` for the reply.
 [[nodiscard]] Result<Status> query_daemon_status(const std::string& socket,
-                                                 std::chrono::milliseconds timeout = kReplyTimeout);
+                                                 std::chrono::milliseconds timeout = kReplyTimeout,
+                                                 Publish publish = Publish::kYes);
 
 /// Returns the usage of `domid`, or of all domains in domid order.
 [[nodiscard]] Result<std::vector<DomainUsage>> query_domain_usage(const std::string& socket,

@@ -29,13 +29,13 @@ int run(Context& context, const MetricsOptions& options) {
     }
     cancel_busy_notice();
     const auto render = [&context] {
-      const auto health = take_health_snapshot(context.common);
+      const auto health = take_health_snapshot(context.common, client::Publish::kNo);
       if (!health) print_error(health.error());
       return health ? format_metrics(*health) : std::string();
     };
     return report(context, web::serve_metrics(options.listen, render).error());
   }
-  const auto health = take_health_snapshot(context.common);
+  const auto health = take_health_snapshot(context.common, client::Publish::kNo);
   if (!health) return report(context, health.error());
   for (const Error& denied : health->permission_errors) print_error(denied);
   context.out.write(format_metrics(*health));

@@ -417,7 +417,7 @@ int run(Context& context, const StatusOptions& options) {
         options.history ? print_history_status(context) : print_repository_status(context, options);
     return printed ? kExitOk : report(context, printed.error());
   }
-  const auto health = take_health_snapshot(context.common);
+  const auto health = take_health_snapshot(context.common, client::Publish::kYes);
   if (!health) return report(context, health.error());
   const auto& daemon = health->daemon;
   const auto history = inspect_history(*health).map_error(with_permission_hint);

@@ -38,11 +38,12 @@ std::optional<client::ReplicatorStatus> read_ha_member(const std::string& socket
 }
 
 Result<client::Status> query_local_daemon(const std::string& socket,
-                                          std::chrono::milliseconds timeout) {
+                                          std::chrono::milliseconds timeout,
+                                          client::Publish publish) {
   const auto member = read_ha_member(socket);
   if (member && !member->is_serving())
     return io_error("this host does not serve the HA store: " + describe_ha_member(*member));
-  return client::query_daemon_status(socket, member ? kHaReplyTimeout : timeout);
+  return client::query_daemon_status(socket, member ? kHaReplyTimeout : timeout, publish);
 }
 
 std::string describe_ha_member(const client::ReplicatorStatus& member) {

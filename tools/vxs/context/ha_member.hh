@@ -26,7 +26,8 @@ inline constexpr const char* kHaStateDir = "/var/lib/vxenstored-ha";
 
 /// Like client::query_daemon_status(), but fails at once on a standby of an HA store.
 [[nodiscard]] Result<client::Status> query_local_daemon(const std::string& socket,
-                                                        std::chrono::milliseconds timeout);
+                                                        std::chrono::milliseconds timeout,
+                                                        client::Publish publish);
 
 /// Returns a phrase such as "standby, leader host-a, term 3" or "standby, no leader for 12 s".
 [[nodiscard]] std::string describe_ha_member(const client::ReplicatorStatus& member);

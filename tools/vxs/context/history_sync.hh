@@ -20,7 +20,7 @@ inline constexpr std::chrono::milliseconds kSyncTimeout{2000};
 [[nodiscard]] std::string find_daemon_socket(const std::string& repository);
 
 /// Waits until `repository` contains every change that the daemon at `socket` had acknowledged when
-/// it sent `status`. A status query makes the daemon publish at once, instead of every ten seconds.
+/// it sent `status`. A status query makes the daemon publish at once.
 ///
 /// Returns false immediately if the daemon writes another repository, and otherwise true. Waits up
 /// to kSyncTimeout for each reply and for the history, or ten seconds for a history that is being

@@ -152,7 +152,7 @@ const Result<client::Status>& Source::daemon() {
   if (!common_.host.empty())
     return daemon_.emplace(refuse_host(common_, "this command needs the running daemon"));
   return daemon_.emplace(read_files().and_then(
-      [this] { return query_local_daemon((*config_)->socket_path, timeout_); }));
+      [this] { return query_local_daemon((*config_)->socket_path, timeout_, publish_); }));
 }
 
 Result<Location> Source::location(StateDirAccess access) {

@@ -59,8 +59,9 @@ enum class InvalidFiles : std::uint8_t {
 class Source {
  public:
   /// `common` must outlive this object. `timeout` limits the wait for the daemon's status.
-  Source(const CommonOptions& common, InvalidFiles invalid_files, std::chrono::milliseconds timeout)
-      : common_(common), invalid_files_(invalid_files), timeout_(timeout) {}
+  Source(const CommonOptions& common, InvalidFiles invalid_files, std::chrono::milliseconds timeout,
+         client::Publish publish = client::Publish::kYes)
+      : common_(common), invalid_files_(invalid_files), timeout_(timeout), publish_(publish) {}
   /// A command that modifies something rejects invalid files, which may name another socket.
   Source(const CommonOptions& common, const Needs& needs);
 
@@ -98,6 +99,7 @@ class Source {
   const CommonOptions& common_;
   InvalidFiles invalid_files_;
   std::chrono::milliseconds timeout_;
+  client::Publish publish_;
   Result<std::shared_ptr<const config::Config>> config_;  ///< Null until the files are read.
   std::optional<Result<client::Status>> daemon_;
   std::shared_ptr<const UnpackedReport> report_;

@@ -137,14 +137,15 @@ std::string ha_journal_directory(const std::string& socket) {
 }
 
 /// Returns the snapshot of the HA store, or null if vxenstored-ha.service has not run on this host.
-std::shared_ptr<const HealthSnapshot> take_ha_snapshot(const Location& host) {
+std::shared_ptr<const HealthSnapshot> take_ha_snapshot(const Location& host,
+                                                       client::Publish publish) {
   const std::string socket = default_ha_socket(host.socket);
   std::error_code ignored;
   if (!std::filesystem::exists(std::filesystem::path(socket).parent_path(), ignored)) return {};
   auto health = std::make_shared<HealthSnapshot>();
   Location& location = health->location;
   location.socket = socket;
-  health->daemon = query_local_daemon(socket, client::kReplyTimeout);
+  health->daemon = query_local_daemon(socket, client::kReplyTimeout, publish);
   read_replicator(*health);
   const client::Status daemon = health->daemon.value_or(client::Status());
   location.state_dir = daemon.state_dir.value_or(kHaStateDir);
@@ -196,10 +197,10 @@ void inspect_history_files(HealthSnapshot& health) {
   if (auto reach = HistoryReach::measure(health.location)) health.history_reach = *std::move(reach);
 }
 
-Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
+Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common, client::Publish publish) {
   HealthSnapshot health;
   Location& location = health.location;
-  Source source(common, InvalidFiles::kSalvage, client::kReplyTimeout);
+  Source source(common, InvalidFiles::kSalvage, client::kReplyTimeout, publish);
   location = VXS_TRY(source.location(StateDirAccess::kAvoid));
   health.is_state_dir_hung = !state_dir_responds(location);
   if (!health.is_state_dir_hung) location = VXS_TRY(source.location());
@@ -237,7 +238,7 @@ Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
                       .value_or(process::CrashRecord());
   health.saved_state = find_saved_state(health);
   health.restart_advice = find_restart_advice(location.socket);
-  health.ha_store = take_ha_snapshot(location);
+  health.ha_store = take_ha_snapshot(location, publish);
   health.pool = client::read_pool_status(location.socket, location.is_in_pool);
   return health;
 }

@@ -82,6 +82,7 @@ void inspect_history_files(HealthSnapshot& health);
 /// Takes a snapshot. If the daemon or the state directory is unresponsive, blocks for a few
 /// seconds. Errors: kIo if this user may not read the configuration or query the daemon, so that
 /// its state is unknown.
-[[nodiscard]] Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common);
+[[nodiscard]] Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common,
+                                                          client::Publish publish);
 
 }  // namespace vxs::tools

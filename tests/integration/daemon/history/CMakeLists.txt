@@ -19,6 +19,10 @@ vxs_add_test(history_followers
   PYTHON followers_test.py
   RUNS simulated_host)
 
+vxs_add_test(history_publications
+  PYTHON publications_test.py
+  RUNS simulated_host)
+
 vxs_add_test(history_retention
   PYTHON retention_test.py
   RUNS simulated_host)
