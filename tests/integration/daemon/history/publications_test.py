@@ -20,6 +20,8 @@ class PublicationsTest(unittest.TestCase):
         self.host.boot()
         self.guest = self.host.start_vm("desktop")
         self.host.sync()
+        self.host.write("/tool/awaited", 1)  # A query also requests the next record.
+        wait_until(lambda: self.is_published("awaited"), "the awaited change is published")
 
     def head(self):
         return (self.host.history / "refs/heads/main").read_text()
@@ -29,8 +31,6 @@ class PublicationsTest(unittest.TestCase):
 
     def test_guest_is_published_once_a_minute_despite_scrapes(self):
         host, guest = self.host, self.guest
-        host.write("/tool/awaited", 1)  # A query also requests the next record.
-        wait_until(lambda: self.is_published("awaited"), "the awaited change is published")
         heads, start = {self.head()}, time.monotonic()
         for second in range(SECONDS):
             guest.call(Type.WRITE, "data/memory", f"report-{second}")
@@ -50,6 +50,13 @@ class PublicationsTest(unittest.TestCase):
         host.write("/tool/toolstack", 1)
         wait_until(lambda: self.is_published("toolstack"), "the toolstack's change is published")
         self.assertTrue(self.is_published(f"report-{SECONDS - 1}"))
+
+    def test_flood_is_not_deferred(self):
+        start = time.monotonic()
+        for number in range(400):
+            self.guest.call(Type.WRITE, "data/flood", f"{number:01500}")
+        wait_until(lambda: self.is_published("data/flood"), "the flood is published")
+        self.assertLess(time.monotonic() - start, MIN_INTERVAL - 5)
 
 
 if __name__ == "__main__":
