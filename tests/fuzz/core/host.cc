@@ -421,6 +421,7 @@ void Host::start_daemon() {
   std::array<std::uint64_t, kGuests + 1> notifications{};
   for (const auto& [domid, boot] : conditions_.boots) {
     notifications[domid] = machine_.xen.at(domid).notification_count;
+    rings_[domid].is_shutdown_new &= rings_[domid].awaits_shutdown_event;
     // The journal does not hold the reason, so the daemon assumes a suspend.
     if (rings_[domid].announced_shutdown)
       rings_[domid].announced_shutdown = daemon::kShutdownSuspend;
