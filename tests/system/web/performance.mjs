@@ -280,6 +280,12 @@ test('an idle page uses almost no CPU, and the server uses little memory', async
   };
   const baseline = await measureCpu([daemon.pid]);
   const page = await openPage(browser, server);
+  let lastQuery = performance.now();
+  for (const event of ['request', 'requestfinished']) {
+    page.on(event, (request) => {
+      if (!request.url().includes('/api/status')) lastQuery = performance.now();
+    });
+  }
   let maxAnonRss = 0;
   await page.locator('.state.live').waitFor();
   for (let i = 0; i < 40; ++i) {
@@ -294,7 +300,9 @@ test('an idle page uses almost no CPU, and the server uses little memory', async
   let readers;
   await eventually(
     'only the process that follows the log to remain',
-    async () => (readers = await childrenOf(server.pid)).length === 1,
+    // After slow first queries, the page pauses for up to five seconds before it repeats them.
+    async () =>
+      performance.now() - lastQuery > 6000 && (readers = await childrenOf(server.pid)).length === 1,
   );
   const queryCpuBefore = await queryCpuMs();
   const requestedPaths = [];
