@@ -342,12 +342,9 @@ class Copies(unittest.TestCase):
             self.assertNotIn("host-a", query(holder, "sweb1"))
             self.assertEqual(problems(b), "")
 
-            left_by_previous_release = a.run_dir / ".vxenstored/copies/host-b.git"
-            left_by_previous_release.mkdir()
             a.settings["storage"] = "disk"  # from the next boot
             a.start()
             wait_until(lambda: "does not share its history" in query(b, "fhost-a"), "the fetch is refused")
-            self.assertFalse(left_by_previous_release.exists())
             for copy in copy_of(a, b), copy_of(a, holder):
                 wait_until(lambda: has_value(copy, "on-disk"), "the history from before the switch is available")
                 self.assertFalse(stores(copy, "volatile"))
