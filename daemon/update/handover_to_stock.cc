@@ -162,7 +162,7 @@ std::vector<std::string> stock_command(const config::Config& config,
 bool supports_stream_v2(int fd) { return file_contains(fd, daemon::kVersionNotSupported); }
 
 std::uint32_t stock_features(int fd) {
-  if (!supports_stream_v2(fd) || !file_contains(fd, "GET_QUOTA")) return daemon::kFeatureError;
+  if (!file_contains(fd, "GET_QUOTA")) return daemon::kFeatureError;
   return daemon::kFeatureError | daemon::kFeatureWatchDepth | daemon::kFeatureDomIdAny;
 }
 
