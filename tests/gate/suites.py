@@ -156,7 +156,7 @@ SUITES = [
     Suite("differential", "soak", 4, ONE, "Compare {} random requests with C xenstored, and hot-swap with it",
           """sized size differential_test --gtest_filter='*Vxenstored*'
              part swap_soak --seed $VXS_SEED --swaps $((size / 10000 + 1))""", 100_000),
-    Suite("round-trips", "soak", 15, ONE,
+    Suite("round-trips", "soak", 20, ONE,
           "Switch from each stock daemon of Xen 4.17 and 4.20, and back, among hostile guests (rounds: {})",
           """for release in '' tests/fakexen/with-debian-13; do
                for kind in c ocaml; do
