@@ -486,9 +486,11 @@ void RingServer::finish_turn(Ring& ring) {
   const bool may_miss_signal =
       (ring.has_incomplete_request() && may_read(ring)) || ring.needs_space();
   const bool needs_poll = may_miss_signal || ring.connection->outbox.has_deferred_reply();
-  // The journal may permit a delayed reset while the ring stays throttled for another reason.
-  const bool is_reset_delayed = !ring.connection->may_reset() && reconnect_requested(ring);
-  if (!ring.queued && (is_reset_delayed || (needs_poll && !ring.connection->is_disabled())))
+  // The journal's limit can end without set_throttled(): if the ring stays throttled for another
+  // reason, or if the limit began and ended between two checks of the accounts.
+  const bool awaits_journal = !ring.connection->may_reset() &&
+                              (reconnect_requested(ring) || (!ring.throttled && ring.has_input()));
+  if (!ring.queued && (awaits_journal || (needs_poll && !ring.connection->is_disabled())))
     schedule_poll(ring);
   if (ring.queued || !ring.masked) return;
   VXS_CRASH_POINT("event-served");
