@@ -188,6 +188,13 @@ void DaemonProcess::damage_checkpoint(std::size_t position) {
   machine_.disk.damage(path, position % machine_.disk.contents(path).size());
 }
 
+void DaemonProcess::set_ring_indices(ConnectionId id, std::uint32_t requests,
+                                     std::uint32_t replies) {
+  for (daemon::SessionSlot* slot : sessions_->open_slots()) {
+    if (slot->connection() == id) slot->set_ring_indices(requests, replies);
+  }
+}
+
 void DaemonProcess::stop(bool loses_journal) {
   sockets_->stop_reading();
   rings_->stop_reading();

@@ -64,6 +64,8 @@ class DaemonProcess {
   void damage_checkpoint(std::size_t position);
   /// Changes a quota in the configuration, and reloads it.
   void configure(config::Quota quota, std::uint32_t value);
+  /// Updates the ring's session, as the traffic that led to these indices would have done.
+  void set_ring_indices(ConnectionId id, std::uint32_t requests, std::uint32_t replies);
   /// Shuts down together with the supervisor, which closes all sockets and event channels.
   /// With `loses_journal`, the next start finds only the tree, as if it came from the history.
   void stop(bool loses_journal);

@@ -377,6 +377,7 @@ void Host::move_indices(DomId domid, std::uint32_t requests, std::uint32_t repli
   ring.store(protocol::kRingReqProd, requests);
   ring.store(protocol::kRingRspCons, replies);
   ring.store(protocol::kRingRspProd, replies);
+  daemon().set_ring_indices(connection->id(), requests, replies);
 }
 
 void Host::request_ring_reset(DomId domid) {
