@@ -6,6 +6,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import {
   assertAccessible,
+  eventually,
   loadRecording,
   openPage,
   startBrowser,
@@ -56,6 +57,30 @@ function testRecording(name, recording, steps) {
     }
   });
 }
+
+testRecording(
+  'counts the children of a directory, and the differences that have a row',
+  'vxenstored/sample.fast-export',
+  async ({ page, see, show, query }) => {
+    await show('tree');
+    const { length: children } = await query('ls', '--depth=1', '/local/domain/1');
+    await see('.node:has-text("vm01") small', new RegExp(`^${children} children$`));
+    await see('.node:has-text("tool") small', /^\d+ children$/);
+    // The last change creates a node and its two parents.
+    await show('compare');
+    await see('.totals', /^1 difference: 1 added, 0 changed, 0 removed$/);
+    assert.equal(await page.locator('.nodes [data-row]').count(), 1);
+    await show('compare?from=300');
+    await see('.totals', /^\d+ differences/);
+    await eventually('a count of the rows', async () => {
+      const rows = await page.locator('.nodes [data-row]').count();
+      return (await page.locator('.totals b').innerText()) === `${rows} differences`;
+    });
+    const [{ seq }] = await query('log', '/tool/net/eth0/mtu');
+    await show(`tree?at=${seq}`);
+    await see('.differences', `1 difference from #${seq - 1}`);
+  },
+);
 
 /// Returns the route of the VM and the moment that a mark names.
 async function routeOfMark(group, label) {

@@ -313,7 +313,7 @@ testTask('compares two revisions', '#/compare', async (input) => {
   await input.type(page.locator('input[name=from]'), String(seq - 1));
   await input.type(page.locator('input[name=to]'), String(seq + 1));
   await input.open(page.locator('.filters > button'));
-  await waitForText('.totals', '2 added, 1 changed, 0 removed');
+  await waitForText('.totals', '2 differences: 1 added, 1 changed, 0 removed');
   assert.match(await waitForText('.nodes li', 'bridge'), /xenbr0.*xenbr7/s);
   await input.open(page.locator('.nodes a', { hasText: 'bridge' }));
   await waitForText('.node.changed.open', /xenbr0 →\s*xenbr7/);

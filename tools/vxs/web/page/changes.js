@@ -209,20 +209,26 @@ export function ChangeList({ rows, groups = rows.map((row) => [row]), cells, rou
   `;
 }
 
-/// Lists the differences in nodes, grouped by directory. `linkTo(change)` returns the URL for a
-/// node; without it, nodes are not links.
-export function NodeChanges({ changes: all, linkTo }) {
-  const directoryOf = ({ path }) => path.slice(0, path.lastIndexOf('/') + 1);
-  // A directory without a value that appears or disappears with its children is only their heading.
+const directoryOf = ({ path }) => path.slice(0, path.lastIndexOf('/') + 1);
+
+/// Returns the differences that get a row in NodeChanges. A directory without a value that appears
+/// or disappears with its children is only their heading.
+export function listedChanges(all) {
   const directories = new Set(all.map(directoryOf));
   const isHeading = (change) =>
     ['create', 'rm'].includes(change.op) &&
     !change.old_value &&
     !change.new_value &&
     directories.has(`${change.path}/`);
-  const changes = all
-    .filter((change) => !isHeading(change))
-    .sort((a, b) => collator.compare(directoryOf(a), directoryOf(b)));
+  return all.filter((change) => !isHeading(change));
+}
+
+/// Lists the differences in nodes, grouped by directory. `linkTo(change)` returns the URL for a
+/// node; without it, nodes are not links.
+export function NodeChanges({ changes: all, linkTo }) {
+  const changes = listedChanges(all).sort((a, b) =>
+    collator.compare(directoryOf(a), directoryOf(b)),
+  );
   return html`
     <ul class="nodes">
       ${changes.map((change, i) => {

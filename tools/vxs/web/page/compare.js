@@ -1,6 +1,6 @@
 // The Compare view: the differences between the trees at two revisions, as in `vxs diff`. The
 // revisions default to the ends of the time range or, if it has no start, to its last change.
-import { NodeChanges } from './changes.js';
+import { listedChanges, NodeChanges } from './changes.js';
 import { useQuery } from './client.js';
 import { html, useState } from './preact.js';
 import { navigate, routeUrl } from './route.js';
@@ -35,7 +35,8 @@ export function Compare({ route: { fields } }) {
     { maxRows, keepsRows: lacksStart },
   );
   const message = useMessage({ error, note });
-  const count = (isMatch) => rows.filter(isMatch).length;
+  const listed = listedChanges(rows);
+  const count = (isMatch) => listed.filter(isMatch).length;
   const added = count((row) => row.op === 'create');
   const removed = count((row) => row.op === 'rm');
   const submit = (event) => {
@@ -75,13 +76,10 @@ export function Compare({ route: { fields } }) {
           : html`
               <p class="totals">
                 <b>
-                  ${
-                    rows.length === maxRows
-                      ? `The first ${formatCount(maxRows, 'difference')}`
-                      : formatCount(rows.length, 'difference')
-                  }
+                  ${rows.length === maxRows && 'The first '}
+                  ${formatCount(listed.length, 'difference')}
                 </b>:
-                ${` ${added} added, ${rows.length - added - removed} changed, ${removed} removed`}
+                ${` ${added} added, ${listed.length - added - removed} changed, ${removed} removed`}
               </p>
             `
       }

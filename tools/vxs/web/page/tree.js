@@ -1,6 +1,6 @@
 // The Tree view: browses the Xenstore tree at any revision, and highlights the nodes that differ
 // from another revision. A node's panel lists its changes.
-import { ChangeList, Steppers, useNewestChange } from './changes.js';
+import { ChangeList, listedChanges, Steppers, useNewestChange } from './changes.js';
 import { isExternalRepository, isReport, useQuery } from './client.js';
 import { html, useEffect, useMemo, useRef, useState } from './preact.js';
 import { navigate, routeUrl, urlWith, useDraftFields } from './route.js';
@@ -78,7 +78,11 @@ function Node({ row, depth, vmName, tree }) {
           }
           ${value !== '' && html`<${Value} path=${path} value=${value} />`}
           <${StaleTag} node=${row} />
-          ${childCount > 0 && !isOpen && html`<small>${formatCount(childCount, 'node')}</small>`}
+          ${
+            childCount > 0 &&
+            !isOpen &&
+            html`<small>${formatCount(childCount, 'child', 'children')}</small>`
+          }
           ${
             change &&
             html`
@@ -316,7 +320,7 @@ export function Tree({ route }) {
             html`
               <a class="differences" href=${routeUrl('compare', { from, to: at || 'now' })}>
                 ${changes.size === maxHighlights && 'at least '}
-                ${formatCount(changes.size, 'difference')} from${' '}
+                ${formatCount(listedChanges(diff.rows).length, 'difference')} from${' '}
                 ${/^\d+$/.test(from) ? `#${from}` : 'the start of the range'}
               </a>
             `

@@ -15,8 +15,8 @@ export function useMessage({ error, note }) {
   return (error?.message ?? note ?? '').replace(general, '').replace(/^\\n/, '');
 }
 
-export const formatCount = (count, noun) =>
-  `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
+export const formatCount = (count, noun, plural = `${noun}s`) =>
+  `${count.toLocaleString('en')} ${count === 1 ? noun : plural}`;
 export const capitalise = (text) => text.replace(/^./, (c) => c.toUpperCase());
 /// Sorts numbers within paths by value.
 export const collator = new Intl.Collator('en', { numeric: true });
