@@ -13,7 +13,7 @@ from runner import PASSED, Run
 from suites import ALONE, BOTH, GATE
 
 PAGE = "tests/gate/results.md"
-NOT_DOCUMENTS = (":!*.md", ":!docs/man", ":!docs/pictures")
+NOT_DOCUMENTS = (":!*.md", ":!docs/man", ":!docs/pictures", ":!docs/demo.html")
 
 
 def with_needs(suites, names, ready):

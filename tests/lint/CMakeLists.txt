@@ -22,6 +22,9 @@ vxs_add_test(docs_check COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/docs-check)
 # The generated parts of docs/reference match their sources.
 vxs_add_test(rendered_reference COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/render-reference --check)
 
+# docs/demo.html was generated from the present sources of the web UI.
+vxs_add_test(demo_sources PYTHON demo_test.py)
+
 # The patches in tests/fuzz/defects apply together, and cover every advisory.
 vxs_add_test(planted_defects PYTHON planted_defects_test.py)
 

@@ -16,7 +16,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 COPYRIGHT = "tools/packaging/debian/copyright"
 # The project's own files that quote a notice or describe third-party code.
-OWN = {"LICENSE", COPYRIGHT, "tests/lint/packaging_test.py",
+OWN = {"LICENSE", COPYRIGHT, "tests/lint/packaging_test.py", "tests/system/web/demo/template.html",
        *(f"tools/vxs/web/third_party/{name}" for name in ("README.md", "bundle", "jsconfig.json"))}
 
 # Archives that tests/system/host/record and the `run` script in that directory create.

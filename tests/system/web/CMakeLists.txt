@@ -8,6 +8,8 @@ foreach(part clicks keys races recordings security performance)
     PROPERTIES COST 50 PROCESSORS 2 TIMEOUT 1800)
 endforeach()
 
+vxs_add_test(web_ui_demo COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run demo PROPERTIES TIMEOUT 1800)
+
 if(TARGET vxenstored-replicate)
   vxs_add_test(web_ui_pool
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run pool

@@ -127,6 +127,20 @@ export async function loadRecording(name, repository) {
   ]);
 }
 
+/// Serves the quickstart's sample history from `dir`. Returns {repository, server, routes}. The
+/// routes lead to the two scenes of the documentation: the diagnosis of a VM whose bridge did not
+/// exist, and a transaction that was retried.
+export async function serveSample(dir) {
+  const repository = `${dir}/host.git`;
+  await loadRecording('vxenstored/sample.fast-export', repository);
+  const [{ seq }] = await vxs(['-R', repository, 'log', '--failed', 'web2:memory/target']);
+  return {
+    repository,
+    server: await startServer(['--repository', repository], { TZ: 'UTC' }),
+    routes: { failure: '#/timeline?vm=vm02', race: `#/transactions?change=${seq}` },
+  };
+}
+
 /// Starts a daemon that keeps all its files in `dir`.
 /// Returns {environment, pid, write(path, value), connect(name), waitForHistory(), stop()}.
 export async function startDaemon(dir) {
@@ -199,10 +213,9 @@ export async function startServer(options, environment = {}, port = 0) {
 export const startBrowser = () =>
   chromium.launch({ executablePath: '/usr/bin/chromium', args: ['--no-sandbox', '--disable-gpu'] });
 
-/// Opens the UI in a new browser context, then navigates to `path` (such as #/log) if it is given.
-/// Exceptions and console errors are collected in `page.errors`. If VXS_WEB_ASSETS names a
-/// directory, the UI files are loaded from there, so that they can be changed without a rebuild.
-export async function openPage(browser, server, { path = '', ...options } = {}) {
+/// Returns an empty page in a new browser context. Exceptions and console errors are collected in
+/// `page.errors`.
+export async function newPage(browser, options = {}) {
   const context = await browser.newContext({
     viewport: { width: 1280, height: 720 },
     timezoneId: 'UTC',
@@ -218,6 +231,14 @@ export async function openPage(browser, server, { path = '', ...options } = {}) 
       message.type() === 'error' && !message.text().startsWith('Failed to load resource');
     if (isError) page.errors.push(message.text());
   });
+  return page;
+}
+
+/// Opens the UI in a newPage(), then navigates to `path` (such as #/log) if it is given. If
+/// VXS_WEB_ASSETS names a directory, the UI files are loaded from there, so that they can be
+/// changed without a rebuild.
+export async function openPage(browser, server, { path = '', ...options } = {}) {
+  const page = await newPage(browser, options);
   const assetDir = process.env.VXS_WEB_ASSETS;
   if (assetDir) {
     await page.route(new RegExp(`^${server.origin}/[^/]*$`), async (route) => {
