@@ -23,12 +23,14 @@ template struct Page<Watcher>;
 template struct Page<DomainUsage>;
 template struct Page<OwnedSubtree>;
 template struct Page<ClientActivity>;
+template struct Page<SocketHolder>;
 template struct Page<OpenTransaction>;
 
 std::string to_text(const Watcher& entry) { return encode(entry).dump() + '\n'; }
 std::string to_text(const DomainUsage& entry) { return encode(entry).dump() + '\n'; }
 std::string to_text(const OwnedSubtree& entry) { return encode(entry).dump() + '\n'; }
 std::string to_text(const ClientActivity& entry) { return encode(entry).dump() + '\n'; }
+std::string to_text(const SocketHolder& entry) { return encode(entry).dump() + '\n'; }
 std::string to_text(const OpenTransaction& entry) { return encode(entry).dump() + '\n'; }
 std::string more_line(std::uint64_t next) { return WireJson{{"more", next}}.dump() + '\n'; }
 std::string omitted_instances_line(std::uint64_t count) {

@@ -1,7 +1,8 @@
 // The lists that the daemon reports to `vxs watches`, `vxs quota` and `vxs top`.
 //
 // A reply has one line of JSON for each entry that fits: the array of the entry's columns(),
-// without names because a reply holds only 4096 bytes. Add new columns at the end.
+// without names because a reply holds only 4096 bytes. Add new columns at the end, as
+// std::optional, because older daemons do not send them.
 #pragma once
 
 #include <cstdint>
@@ -108,6 +109,18 @@ struct OwnedSubtree {
 /// position of the first client to list.
 inline constexpr const char* kClientsCommand = "vxs-clients";
 
+/// A program that runs a command, with an estimate of its part of the command's requests.
+struct CallerActivity {
+  std::string command;   ///< Arbitrary bytes.
+  std::int32_t pid = 0;  ///< In the latest sample; 0 if it runs on another host.
+  std::uint64_t requests = 0;
+  double requests_per_second = 0;
+  static auto columns(auto& s) {
+    return std::tie(s.command, s.pid, s.requests, s.requests_per_second);
+  }
+  friend bool operator==(const CallerActivity&, const CallerActivity&) = default;
+};
+
 /// One ring, or all socket connections with the same command name. The counters start at zero in
 /// each daemon process.
 struct ClientActivity {
@@ -120,11 +133,25 @@ struct ClientActivity {
   double requests_per_second = 0;  ///< Over the last 5 to 10 s.
   /// An estimate from a sample of the recent requests. Empty if no path stands out.
   std::string most_read_path{};
+  std::optional<std::vector<CallerActivity>> callers{};  ///< 0.5.0 does not send this.
   static auto columns(auto& s) {
     return std::tie(s.domid, s.incarnation, s.command, s.requests, s.errors, s.refusals,
-                    s.requests_per_second, s.most_read_path);
+                    s.requests_per_second, s.most_read_path, s.callers);
   }
   friend bool operator==(const ClientActivity&, const ClientActivity&) = default;
+};
+
+/// The CONTROL command whose reply is a page of SocketHolder. Its optional argument is the position
+/// of the first process to list. 0.5.0 does not have it.
+inline constexpr const char* kSocketsCommand = "vxs-sockets";
+
+/// The open socket connections of one process.
+struct SocketHolder {
+  std::int32_t pid = 0;
+  std::string command{};  ///< Arbitrary bytes. Empty for connections that have made no request.
+  std::uint64_t connections = 0;
+  static auto columns(auto& s) { return std::tie(s.pid, s.command, s.connections); }
+  friend bool operator==(const SocketHolder&, const SocketHolder&) = default;
 };
 
 /// The CONTROL command whose reply is a page of OpenTransaction. Its optional argument is the
@@ -154,7 +181,7 @@ struct OpenTransaction {
   friend bool operator==(const OpenTransaction&, const OpenTransaction&) = default;
 };
 
-/// One reply. `Entry` is Watcher, DomainUsage, OwnedSubtree, ClientActivity or OpenTransaction.
+/// One reply. `Entry` is one of the types that to_text() accepts.
 template <typename Entry>
 struct Page {
   std::vector<Entry> entries;
@@ -170,6 +197,7 @@ struct Page {
 [[nodiscard]] std::string to_text(const DomainUsage& entry);
 [[nodiscard]] std::string to_text(const OwnedSubtree& entry);
 [[nodiscard]] std::string to_text(const ClientActivity& entry);
+[[nodiscard]] std::string to_text(const SocketHolder& entry);
 [[nodiscard]] std::string to_text(const OpenTransaction& entry);
 /// Ends a page after which the list continues at `next`.
 [[nodiscard]] std::string more_line(std::uint64_t next);

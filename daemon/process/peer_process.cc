@@ -54,11 +54,24 @@ std::string read_systemd_unit(pid_t pid) {
   return std::string(unit.substr(0, std::min(unit.find(' '), kMaxLength)));
 }
 
+bool is_shell(std::string_view name) noexcept {
+  return name == "sh" || name == "bash" || name == "dash" || name == "ksh" || name == "zsh";
+}
+
+/// Returns true if the options at the start of a shell's arguments include -c.
+bool has_inline_command(std::string_view arguments) {
+  consume_until(arguments, '\0');
+  while (arguments.starts_with('-')) {
+    const std::string_view word = consume_until(arguments, '\0');
+    if (!word.starts_with("--") && word.find('c') != std::string_view::npos) return true;
+  }
+  return false;
+}
+
 /// Returns the options of an interpreter that take no argument and are still followed by a script.
 /// Returns "" for any other program.
 std::string_view interpreter_flags(std::string_view name) noexcept {
-  if (name == "sh" || name == "bash" || name == "dash" || name == "ksh" || name == "zsh")
-    return "aefluvx";
+  if (is_shell(name)) return "aefluvx";
   if (name.starts_with("python")) return "bBEIOPqsSuv";
   return name == "perl" || name == "ruby" ? "wT" : "";
 }
@@ -115,9 +128,17 @@ std::string ScriptNames::resolve(pid_t pid, std::string command) {
   if (interpreter_flags(command).empty()) return command;
   Entry& entry = recent_.at(static_cast<std::size_t>(pid) % recent_.size());
   const auto now = std::chrono::steady_clock::now();
-  if (entry.pid != pid || entry.command != command || now >= entry.expiry)
-    entry = {pid, command, name_after_script(read_arguments(pid), command), now + kLifetime};
+  if (entry.pid != pid || entry.command != command || now >= entry.expiry) {
+    const std::string arguments = read_arguments(pid);
+    entry = {pid, command, name_after_script(arguments, command), now + kLifetime,
+             is_shell(command) && has_inline_command(arguments)};
+  }
   return entry.script;
+}
+
+bool ScriptNames::is_inline_shell(pid_t pid, const std::string& name) const {
+  const Entry& entry = recent_.at(static_cast<std::size_t>(pid) % recent_.size());
+  return entry.pid == pid && entry.command == name && entry.is_inline_shell;
 }
 
 std::string CommandNameReader::read(pid_t pid) {
@@ -168,6 +189,19 @@ std::string describe_parent(pid_t pid, uid_t uid, CommandNameReader& parent_name
     name = parent_names.read(parent);
   }
   return text + fmt::format("pid={} command={}", parent, protocol::escaped(name));
+}
+
+CallingProcess find_calling_process(pid_t pid, CommandNameReader& parent_names) {
+  constexpr int kMaxAncestors = 8;
+  CallingProcess caller;
+  for (int i = 0; i < kMaxAncestors; ++i) {
+    pid = read_parent_pid(pid);
+    if (pid <= 1) break;
+    caller = {pid, parent_names.read(pid)};
+    const bool is_inline_shell = parent_names.scripts().is_inline_shell(pid, caller.command);
+    if (!is_inline_shell && !is_command_wrapper(caller.command)) break;
+  }
+  return caller;
 }
 
 }  // namespace vxs::process

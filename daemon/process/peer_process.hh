@@ -29,12 +29,16 @@ class ScriptNames {
   /// Returns the start of the script's file name, or else `command`, the name of the process. Waits
   /// for at most 250 ms, and reuses a result for 100 ms.
   [[nodiscard]] std::string resolve(pid_t pid, std::string command);
+  /// Returns true if resolve() has just found `pid` to be a shell with the option -c. `name` is the
+  /// result of that call.
+  [[nodiscard]] bool is_inline_shell(pid_t pid, const std::string& name) const;
 
  private:
   struct Entry {
     pid_t pid = 0;
     std::string command, script;
     std::chrono::steady_clock::time_point expiry;
+    bool is_inline_shell = false;
   };
 
   [[nodiscard]] std::string read_arguments(pid_t pid);
@@ -50,6 +54,7 @@ class ScriptNames {
 class CommandNameReader {
  public:
   [[nodiscard]] std::string read(pid_t pid);
+  [[nodiscard]] const ScriptNames& scripts() const noexcept { return scripts_; }
 
  private:
   pid_t pid_ = 0;
@@ -70,5 +75,14 @@ class CommandNameReader {
 /// Fields that are not available in /proc are omitted. Returns "" if the process has exited or its
 /// pid has been reused by a user other than `uid`.
 [[nodiscard]] std::string describe_parent(pid_t pid, uid_t uid, CommandNameReader& parent_names);
+
+struct CallingProcess {
+  pid_t pid = 0;
+  std::string command{};  ///< At most 15 arbitrary bytes. Empty if unknown.
+};
+
+/// Returns the program that runs process `pid`, which is unknown for a child of init. It skips the
+/// same wrappers as describe_parent(), and also the `sh -c` that system(3) starts.
+[[nodiscard]] CallingProcess find_calling_process(pid_t pid, CommandNameReader& parent_names);
 
 }  // namespace vxs::process

@@ -11,9 +11,11 @@
 
 #include "daemon/client/forwarding.hh"
 #include "daemon/process/peer_process.hh"
+#include "protocol/escape.hh"
 #include "protocol/wire.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/error_text.hh"
+#include "store/base/text.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -42,6 +44,14 @@ bool is_transient_error(int error) noexcept {
 void set_pass_credentials(int fd, bool enabled) noexcept {
   const int value = enabled ? 1 : 0;
   (void)::setsockopt(fd, SOL_SOCKET, SO_PASSCRED, &value, sizeof value);
+}
+
+/// Extracts the caller of a client on another host from the result of process::describe_parent().
+process::CallingProcess forwarded_caller(std::string_view started_by) {
+  constexpr std::size_t kMaxNameBytes = 15;
+  const auto parts = split_once(started_by, " command=");
+  const std::string name = parts ? protocol::unescape(parts->second).value_or("") : "";
+  return {.command = name.substr(0, kMaxNameBytes)};
 }
 
 }  // namespace
@@ -263,6 +273,7 @@ void SocketServer::look_up_command(Client& client, const protocol::DecodeResult&
     client.connection->set_forwarded(std::move(origin->host), origin->uid);
     client.connection->set_process(origin->pid, std::move(origin->command));
     client.connection->set_started_by_lookup([text = origin->started_by] { return text; });
+    client.caller = forwarded_caller(origin->started_by);
     client.session.slot().set_forwarded(peer.host, peer.uid);
   } else {
     set_process(client, client.sender != 0 ? client.sender : peer.pid);
@@ -275,6 +286,15 @@ void SocketServer::set_process(Client& client, std::int32_t pid) {
   // A connection without a command name is a ring, and in dom0 it would be shown as the kernel.
   const std::string name = pid != 0 ? process::read_command_name(pid) : std::string();
   client.connection->set_process(pid, name.empty() ? "unknown" : script_names_.resolve(pid, name));
+}
+
+void SocketServer::sample_caller(Client& client) {
+  const Peer& peer = client.connection->peer();
+  if (!client.caller) {
+    client.caller = peer.is_forwarded() ? process::CallingProcess()
+                                        : process::find_calling_process(peer.pid, parent_names_);
+  }
+  client.connection->counters->add_caller(client.caller->command, client.caller->pid);
 }
 
 void SocketServer::warn(WarningKind kind, std::string_view message) {
@@ -352,6 +372,8 @@ void SocketServer::serve(Client& client, std::size_t budget) {
       set_pass_credentials(client.fd.get(), false);
     }
     session.handle(server_, frame);
+    const auto& counters = client.connection->counters;
+    if (counters && counters->needs_caller()) sample_caller(client);
     ++request_count_;
     if (remaining_budget_ > 0) --remaining_budget_;
   }

@@ -12,6 +12,7 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <unordered_map>
 #include <utility>
 #include <vector>
@@ -101,6 +102,7 @@ class SocketServer {
     bool is_pipelining = false;
     bool command_known = false;  ///< the command name has been looked up
     std::int32_t sender = 0;     ///< the pid that sent the first request, if the kernel reported it
+    std::optional<process::CallingProcess> caller;  ///< looked up when a request is first sampled
   };
 
   void accept_clients();
@@ -112,6 +114,8 @@ class SocketServer {
   /// Identifies the client when `request` is its first one.
   void look_up_command(Client& client, const protocol::DecodeResult& request);
   void set_process(Client& client, std::int32_t pid);
+  /// Call it before the reply is sent, because the process may then exit.
+  void sample_caller(Client& client);
   void on_readable(Client& client);
   void receive(Client& client);
   /// Executes up to `budget` complete requests.

@@ -68,6 +68,7 @@ vxs_library(vxs_tool
     health/history_reach.cc
     health/metrics_text.cc
     health/problems.cc
+    health/process_usage.cc
     health/restart_advice.cc
     health/usage_format.cc
     web/access.cc

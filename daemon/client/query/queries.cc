@@ -177,6 +177,12 @@ Result<std::vector<ClientActivity>> query_client_activity(const std::string& soc
   });
 }
 
+Result<std::vector<SocketHolder>> query_socket_holders(const std::string& socket) {
+  return query_by_position<SocketHolder>(socket, kSocketsCommand, [](const auto& holder) {
+    return std::tuple(holder.pid, holder.command);
+  });
+}
+
 Result<std::vector<OpenTransaction>> query_open_transactions(const std::string& socket) {
   return query_by_position<OpenTransaction>(socket, kTransactionsCommand, [](const auto& open) {
     return std::tuple(open.connection, open.id);

@@ -11,7 +11,9 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
+#include "daemon/client/lists.hh"
 #include "daemon/server/common/peer.hh"
 #include "protocol/wire.hh"
 
@@ -34,11 +36,26 @@ class ClientCounters {
   /// too few reads or no path stands out. It is an estimate, and may be truncated.
   [[nodiscard]] std::string_view most_read_path() const noexcept;
 
+  /// Returns true if the latest request was chosen as a sample of the programs that run this
+  /// command. The transport then looks up the program, and calls add_caller().
+  [[nodiscard]] bool needs_caller() const noexcept { return caller_sample_weight_ != 0; }
+  /// `command` is empty if the caller is unknown.
+  void add_caller(std::string_view command, std::int32_t pid);
+
  private:
   friend class RequestCounters;
   struct Candidate {
     std::string path;
     std::uint32_t weight = 0;  ///< A lower bound on its recent samples; 0 if the slot is free.
+  };
+  /// The numbers of requests that samples stand for: in all, in `window_` and in the one before.
+  struct Weights {
+    std::uint64_t total = 0, current = 0, previous = 0;
+  };
+  struct Caller {
+    std::string command;
+    std::int32_t pid = 0;
+    Weights weights{};
   };
   void add_sample(std::string_view path);
 
@@ -47,6 +64,11 @@ class ClientCounters {
   /// The value of `requests` at the start of `window_` and of the window before it.
   std::uint64_t window_base_ = 0, previous_window_base_ = 0;
   std::array<Candidate, 4> candidates_{};
+
+  std::vector<Caller> callers_;
+  Weights all_callers_;             ///< Includes unknown and evicted callers.
+  double until_caller_sample_ = 1;  ///< In units of the mean distance between samples.
+  std::uint64_t caller_sample_weight_ = 0;
 };
 
 class RequestCounters {
@@ -58,6 +80,10 @@ class RequestCounters {
   static constexpr std::size_t kMaxCommands = 128;
   /// Longer than any process name, so that no process can have it.
   static constexpr std::string_view kOtherCommands = "(other commands)";
+  /// For each command. Beyond this, a new caller replaces the least active one.
+  static constexpr std::size_t kMaxCallers = 8;
+  /// For all commands together. A sample can cost several reads from /proc.
+  static constexpr std::uint32_t kMaxCallerSamplesPerWindow = 500;
 
   /// Times are monotonic, in microseconds.
   explicit RequestCounters(std::int64_t now_us)
@@ -73,6 +99,7 @@ class RequestCounters {
     ++totals_.requests;
     if (client.window_ != window_) enter_window(client);
     if (++client.requests >= client.next_sample_) sample(client, peer, header, payload);
+    if (!peer.ring) choose_caller_sample(client);
   }
   /// `is_denied` means that a permission or a quota stopped a guest, for Totals::refusals.
   void count_error(ClientCounters& client, bool is_denied) noexcept;
@@ -82,6 +109,9 @@ class RequestCounters {
   /// Returns the client's requests per second over the last 5 to 10 s, or up to 20 s if advance()
   /// is called rarely.
   [[nodiscard]] double rate(const ClientCounters& client, std::int64_t now_us) const noexcept;
+  /// Divides the client's requests and rate among its callers, in proportion to their samples.
+  [[nodiscard]] std::vector<client::CallerActivity> callers(const ClientCounters& counters,
+                                                            std::int64_t now_us) const;
 
   /// The sums over all clients, including those that no longer exist.
   struct Totals {
@@ -97,12 +127,14 @@ class RequestCounters {
   void enter_window(ClientCounters& client) const noexcept;
   void sample(ClientCounters& client, const Peer& peer, const protocol::Header& header,
               std::string_view payload);
+  void choose_caller_sample(ClientCounters& client) noexcept;
   /// Returns false if every command is connected.
   bool evict_command();
 
   Totals totals_;
   Commands commands_;
   std::uint64_t window_ = 0;
+  std::uint32_t caller_samples_ = 0;  ///< In `window_`.
   std::int64_t window_start_us_, previous_window_start_us_;
   std::string path_scratch_;
 };

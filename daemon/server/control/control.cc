@@ -57,6 +57,9 @@ Control::Control(const ControlContext& context, LiveUpdate& live_update) : conte
   add(client::kClientsCommand, {.parameters = "[<number>]", .run = [this](ControlArgs args) {
                                   return control_vxs_clients(context_, args);
                                 }});
+  add(client::kSocketsCommand, {.parameters = "[<number>]", .run = [this](ControlArgs args) {
+                                  return control_vxs_sockets(context_, args);
+                                }});
   add(client::kTransactionsCommand, {.parameters = "[<number>]", .run = [this](ControlArgs args) {
                                        return control_vxs_transactions(context_, args);
                                      }});

@@ -1,4 +1,4 @@
-// CONTROL vxs-clients: reports the request counters of every client.
+// CONTROL vxs-clients and vxs-sockets: report the requests and open connections of every client.
 #pragma once
 
 #include "daemon/server/connection/request.hh"
@@ -9,5 +9,9 @@ namespace vxs::daemon {
 /// Implements "vxs-clients [<number>]" for `vxs top`. The reply is a page of client::ClientActivity
 /// that starts at position <number>. Rings that have made no request are omitted. Errors: kInval.
 [[nodiscard]] ControlResult control_vxs_clients(const ControlContext& context, ControlArgs args);
+
+/// Implements "vxs-sockets [<number>]" for `vxs top`. The reply is a page of client::SocketHolder
+/// that starts at position <number>. Errors: kInval.
+[[nodiscard]] ControlResult control_vxs_sockets(const ControlContext& context, ControlArgs args);
 
 }  // namespace vxs::daemon

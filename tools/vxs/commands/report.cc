@@ -19,8 +19,11 @@
 #include "store/base/version.hh"
 #include "tools/vxs/cli/command_line.hh"
 #include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/commands/top_requests.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/since.hh"
+#include "tools/vxs/health/process_usage.hh"
+#include "tools/vxs/health/usage_format.hh"
 #include "tools/vxs/output/json.hh"
 #include "tools/vxs/output/permission.hh"
 #include "tools/vxs/report/history_filter.hh"
@@ -90,8 +93,18 @@ std::string numeric_version(const std::string& text) {
   return text.substr(0, text.find_first_not_of("0123456789."));
 }
 
-/// Lists versions, the kinds of problems and the daemon's counters, but none of its texts.
-Result<std::string> describe_report_host(const CommonOptions& common) {
+std::string describe_process_usage(std::string_view prefix, const Json& pid) {
+  if (!pid.is_number()) return {};
+  const auto usage = read_process_usage(pid.get<std::uint64_t>());
+  if (!usage) return fmt::format("{}cpu_seconds: unavailable\n", prefix);
+  return fmt::format(
+      "{0}cpu_seconds: {1:.2f}\n{0}age_seconds: {2:.0f}\n{0}resident_memory_bytes: {3}\n", prefix,
+      usage->cpu_seconds, usage->age_seconds, usage->resident_bytes);
+}
+
+/// Lists versions, the kinds of problems and the daemon's counters, but none of its texts. Sets
+/// `has_daemon` if the daemon has replied.
+Result<std::string> describe_report_host(const CommonOptions& common, bool& has_daemon) {
   utsname host{};
   ::uname(&host);
   const auto xen = [](const std::string& part) {
@@ -105,7 +118,13 @@ Result<std::string> describe_report_host(const CommonOptions& common) {
   if (!status.is_object()) return text + "status: unavailable\n";
   for (const Json& problem : status["problems"])
     text += fmt::format("problem: {}\n", problem.value("problem", ""));
-  if (status["daemon"].is_null()) text += "daemon: unavailable\n";
+  has_daemon = status["daemon"].is_object();
+  if (has_daemon) {
+    text += describe_process_usage("daemon.", status["daemon"]["pid"]);
+    text += describe_process_usage("daemon.history_", status["daemon"]["history_pid"]);
+  } else {
+    text += "daemon: unavailable\n";
+  }
   for (const char* const section : {"daemon", "replication", "ha_store"}) {
     for (const auto& field : status[section].items()) {
       const Json& value = field.value();
@@ -147,7 +166,13 @@ class ReportWriter {
         fmt::format("Xenstore report, written by vxs {}. Times are in UTC.\nIt covers {}.\n",
                     version(), filtered_.coverage);
     if (!filtered_.history.main.is_null()) summary += VXS_TRY(summarise_history());
-    if (describes_host) summary += VXS_TRY(describe_report_host(context_.common));
+    bool has_daemon = false;
+    if (describes_host) summary += VXS_TRY(describe_report_host(context_.common, has_daemon));
+    if (has_daemon) summary += VXS_TRY(describe_load());
+    summary += "\n=== Text that --keep has added\n";
+    for (const std::string& kept : anonymiser_.extra_texts())
+      summary += protocol::escaped(kept) + '\n';
+    if (anonymiser_.extra_texts().empty()) summary += "None.\n";
     const std::string file = VXS_TRY(format_report_file(summary, filtered_.history));
     if (path_ == "-") {
       context_.out.write_raw(file);
@@ -242,11 +267,34 @@ class ReportWriter {
         if (!has(filtered_.coverage) && !has((*unpacked)->path())) text.append(line) += '\n';
       }
     }
-    text += "\n=== Text that --keep has added\n";
-    for (const std::string& kept : anonymiser_.extra_texts())
-      text += protocol::escaped(kept) + '\n';
-    if (anonymiser_.extra_texts().empty()) text += "None.\n";
     return text;
+  }
+
+  /// A report on one VM has only the counters of other VMs. Programs may read their paths too.
+  Result<std::string> describe_load() {
+    constexpr std::uint64_t kMaxRows = 30;
+    auto load = query_daemon_load(context_, AuthorFilter(), kMaxRows);
+    const std::string heading = "\n=== vxs top requests\n";
+    if (!load) return heading + "The command failed.\n";
+    for (DaemonLoad::Client& client : load->clients) {
+      client::ClientActivity& activity = client.activity;
+      const bool is_covered =
+          options_.vm.empty() || vm_operand_ == domain_label(activity.domid, "");
+      client.vm_name = is_covered ? anonymiser_.vm_name(client.vm_name) : "";
+      activity.most_read_path = is_covered ? anonymiser_.path(activity.most_read_path) : "";
+      activity.command = anonymiser_.program(activity.command);
+      if (!activity.callers) continue;
+      for (auto& caller : *activity.callers) caller.command = anonymiser_.program(caller.command);
+    }
+    if (load->holders) {
+      for (auto& holder : *load->holders) holder.command = anonymiser_.program(holder.command);
+    }
+    const Descriptor file(::memfd_create("load", MFD_CLOEXEC));
+    if (!file) return os_error("cannot capture the output of a command", errno);
+    Output out(ColourMode::kNever, file.get());
+    write_daemon_load(out, *load);
+    out.flush();
+    return heading + read_memory_file(file.get());
   }
 
   void print_result(std::size_t bytes) {

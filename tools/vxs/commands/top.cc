@@ -149,7 +149,7 @@ Command top_command() {
       "  paths         Changes per path\n"
       "  conflicts     Contended paths, and the clients that collide on them\n"
       "  time          A histogram of commits over time\n"
-      "  requests      Current request rates, including reads (needs the daemon)\n"
+      "  requests      Request rates, calling scripts and open sockets (needs the daemon)\n"
       "  transactions  Transactions that are open now (needs the daemon)\n";
   command.use_pager();
   command.needs = [&options] { return top_needs(options); };

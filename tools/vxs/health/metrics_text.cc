@@ -1,7 +1,6 @@
 #include "tools/vxs/health/metrics_text.hh"
 
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -12,11 +11,10 @@
 #include <utility>
 #include <vector>
 
-#include "store/base/numbers.hh"
-#include "store/base/read_text.hh"
 #include "store/base/text.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/health/problems.hh"
+#include "tools/vxs/health/process_usage.hh"
 #include "tools/vxs/output/output.hh"
 #include "tools/vxs/output/permission.hh"
 
@@ -95,27 +93,13 @@ void add_fields(MetricsWriter& writer, const AnyStatus& status) {
 }
 
 void add_process(MetricsWriter& writer, std::uint64_t pid) {
-  // The format is "pid (comm) state ...", where comm may contain any character. Fields 14 and 15
-  // are the user and system CPU time.
-  const std::string stat = read_text(fmt::format("/proc/{}/stat", pid)).value_or("");
-  const auto fields = split_words(std::string_view(stat).substr(stat.rfind(')') + 1));
-  const auto ticks = [&fields](std::size_t field) {
-    return field - 3 < fields.size() ? parse_integer<std::uint64_t>(fields[field - 3])
-                                     : std::nullopt;
-  };
-  if (const auto user = ticks(14), system = ticks(15); user && system) {
-    writer.begin("cpu_seconds_total", "counter",
-                 "Total user and system CPU time of the daemon in seconds.");
-    writer.add(static_cast<double>(*user + *system) / static_cast<double>(::sysconf(_SC_CLK_TCK)));
-  }
-  // The second field is the number of resident pages.
-  const std::string statm = read_text(fmt::format("/proc/{}/statm", pid)).value_or("");
-  std::string_view pages = statm;
-  consume_until(pages, ' ');
-  if (const auto resident = consume_integer<std::uint64_t>(pages)) {
-    writer.gauge("resident_memory_bytes", "Resident memory of the daemon in bytes.",
-                 *resident * static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE)));
-  }
+  const auto usage = read_process_usage(pid);
+  if (!usage) return;
+  writer.begin("cpu_seconds_total", "counter",
+               "Total user and system CPU time of the daemon in seconds.");
+  writer.add(usage->cpu_seconds);
+  writer.gauge("resident_memory_bytes", "Resident memory of the daemon in bytes.",
+               usage->resident_bytes);
 }
 
 void add_history(MetricsWriter& writer, const HealthSnapshot& health,

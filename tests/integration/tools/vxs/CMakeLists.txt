@@ -115,6 +115,10 @@ vxs_add_test(leftovers
   PYTHON leftovers_test.py
   RUNS simulated_host)
 
+vxs_add_test(load
+  PYTHON load_test.py
+  RUNS vxenstored vxs)
+
 vxs_add_test(report_file
   PYTHON report_file_test.py
   RUNS simulated_host vxs)

@@ -11,6 +11,7 @@ import re
 import resource
 import struct
 import subprocess
+import sys
 import tarfile
 import tempfile
 import unittest
@@ -19,7 +20,7 @@ import uuid
 import zlib
 
 from aged_store import copy_aged_store
-from programs import ENVIRONMENT, VXS, Background, run, run_vxs, wait_until
+from programs import ENVIRONMENT, SOURCE, VXS, Background, run, run_vxs, wait_until
 from simulated_host import SimulatedHost
 from wire_client import Type, WireClient
 
@@ -120,6 +121,19 @@ class SenderTest(Fixture):
                     client.call(*request, **options)
                 host.write(node, f"PLANTED{uuid.uuid4()}")
                 client.call(Type.TRANSACTION_END, end, **options)
+        # The table of requests has a script, the program that it runs, and the most-read paths.
+        script, reader = self.dir / "PLANTED-script", self.dir / "PLANTED-reader"
+        reader.write_text("import sys\nfrom wire_client import Type, WireClient\nclient = WireClient(sys.argv[1])\n"
+                          "for _ in range(2000):\n    client.call(Type.READ, sys.argv[2])\n")
+        script.write_text('"$@"\nexit\n')
+        run("sh", script, sys.executable, "-B", reader, host.run_dir / "socket", "/PLANTED/PLANTED1",
+            env=ENVIRONMENT | {"PYTHONPATH": SOURCE / "tests/support"})
+        for _ in range(2000):
+            guest.call(Type.READ, "data/PLANTED", check=False)
+        host.write(f"{guest.home}/name", "PLANTED-name")
+        load = host.vxs("top", "requests").stdout
+        for text in ("run by PLANTED-script", "/PLANTED/PLANTED1", "PLANTED-name", "/data/PLANTED"):
+            self.assertIn(text, load)
         host.sync()
         host.vxs("pin", "add", "PLANTED")
         hashes = set(host.git("rev-list", "--all").split())
@@ -133,6 +147,8 @@ class SenderTest(Fixture):
             self.assertEqual([text for text in secrets if text.encode() in contents], [])
             self.assertEqual(hashes & {each.decode() for each in re.findall(rb"[0-9a-f]{40}", contents)}, set())
             self.assertIn(b"Conflicts-With", contents)
+            self.assertRegex(contents, rb"(?s)run by program-\d+.*OPEN SOCKETS")
+            self.assertRegex(contents, rb" vm-\d+ \(dom1\) +/local/domain/1/data/node-\d+\n")
             for bucket, name in re.findall(r"~(\w\w)/([\w-]+)", self.vxs("git", "ls-tree", "-r", "main")):
                 self.assertEqual(bucket, hashlib.sha256(name.encode()).hexdigest()[:2])
 

@@ -1,4 +1,4 @@
-// Tests CONTROL vxs-clients, and the subtrees that CONTROL vxs-nodes reports.
+// Tests CONTROL vxs-clients and vxs-sockets, and the subtrees that CONTROL vxs-nodes reports.
 #include <algorithm>
 
 #include "daemon/client/lists.hh"
@@ -110,6 +110,94 @@ TEST(RequestCounting, NumberOfCommandsIsBoundedAndBusyOnesStay) {
   EXPECT_EQ(counters.commands().size(), RequestCounters::kMaxCommands + 1);
   EXPECT_EQ(counters.commands().at(std::string(RequestCounters::kOtherCommands))->requests,
             500 - RequestCounters::kMaxCommands);
+}
+
+TEST_F(ClientCounting, ListsOpenSocketsOfEachProcessOverSeveralPages) {
+  for (int pid = 1000; pid < 1300; ++pid) connect().set_process(pid, "xenstore-watch");
+  for (int i = 0; i < 3; ++i) connect().set_process(2000, "");
+  std::vector<client::SocketHolder> holders;
+  int pages = 0;
+  for (std::optional<std::uint64_t> first = 0; first; ++pages) {
+    const auto page =
+        client::Page<client::SocketHolder>::parse(control({"vxs-sockets", std::to_string(*first)}))
+            .value();
+    holders.insert(holders.end(), page.entries.begin(), page.entries.end());
+    first = page.next;
+  }
+  EXPECT_GT(pages, 1);
+  EXPECT_EQ(std::ranges::count(holders, "xenstore-watch", &client::SocketHolder::command), 300);
+  EXPECT_EQ(holders.back(), (client::SocketHolder{2000, "", 3}));
+  EXPECT_EQ(control({"vxs-sockets", "x"}), "EINVAL");
+}
+
+class CallerSampling : public testing::Test {
+ protected:
+  /// Makes requests as `command`, which `script` runs.
+  void run(const std::string& script, int requests, const std::string& command = "tool") {
+    daemon::Peer peer;
+    peer.command = command;
+    const auto client = counters_.open(peer);
+    for (int i = 0; i < requests; ++i) {
+      counters_.count_request(*client, peer, {}, "");
+      if (!client->needs_caller()) continue;
+      client->add_caller(script, 1);
+      ++samples_;
+    }
+  }
+  void pass_window() { counters_.advance(now_us_ += RequestCounters::kWindowUs); }
+  [[nodiscard]] std::vector<client::CallerActivity> callers() const {
+    return counters_.callers(*counters_.commands().at("tool"), now_us_);
+  }
+  [[nodiscard]] client::CallerActivity caller(const std::string& script) const {
+    const auto all = callers();
+    const auto found = std::ranges::find(all, script, &client::CallerActivity::command);
+    return found == all.end() ? client::CallerActivity() : *found;
+  }
+
+  RequestCounters counters_{0};
+  std::int64_t now_us_ = 0;
+  std::uint32_t samples_ = 0;
+};
+
+TEST_F(CallerSampling, PeriodicScriptsGetTheirSharesAtFourSamplesPerSecond) {
+  for (int window = 0; window < 40; ++window) {
+    for (int i = 0; i < 1024; ++i) {
+      run("frequent", 3);
+      run("rare", 1);
+    }
+    pass_window();
+  }
+  EXPECT_NEAR(static_cast<double>(caller("rare").requests), 40 * 1024, 8000);
+  EXPECT_NEAR(static_cast<double>(caller("frequent").requests), 120 * 1024, 8000);
+  EXPECT_NEAR(samples_, 40 * 5 * 4, 250);
+}
+
+TEST_F(CallerSampling, NewScriptReplacesAnIdleOneAndGetsTheRate) {
+  run("old", 100'000);
+  for (int i = 0; i < 3; ++i) pass_window();
+  for (int i = 0; i < 50; ++i) run("once" + std::to_string(i), 40);
+  for (int i = 0; i < 3; ++i) pass_window();
+  run("new", 500);
+  pass_window();
+  EXPECT_EQ(callers().size(), RequestCounters::kMaxCallers);
+  EXPECT_DOUBLE_EQ(caller("new").requests_per_second, 100);
+  pass_window();
+  EXPECT_DOUBLE_EQ(caller("new").requests_per_second, 0);
+}
+
+TEST_F(CallerSampling, UnknownCallerKeepsItsShare) {
+  run("known", 500);
+  run("", 1500);
+  EXPECT_EQ(callers().size(), 1U);
+  EXPECT_NEAR(static_cast<double>(caller("known").requests), 500, 200);
+}
+
+TEST_F(CallerSampling, SamplesOfAllCommandsAreLimitedInEachWindow) {
+  for (std::uint32_t window = 1; window <= 2; ++window) {
+    for (int i = 0; i < 1000; ++i) run("script", 40, std::to_string(i));
+    EXPECT_EQ(samples_, window * RequestCounters::kMaxCallerSamplesPerWindow);
+    pass_window();
+  }
 }
 
 class LargestSubtrees : public testing::Test {
