@@ -54,7 +54,7 @@ VxsResult run_vxs_on_terminal(const std::vector<std::string>& arguments,
   if (child == 0) {
     unsetenv("NO_COLOR");
     unsetenv("VXS_PAGER");
-    unsetenv("LESS");
+    for (const char* const name : {"LESS", "LESSCHARSET", "LESSCHARDEF"}) unsetenv(name);
     setenv("PAGER", "cat", 1);  // An interactive pager would wait for input.
     setenv("TZ", "UTC", 1);
     for (const auto& [name, value] : environment) setenv(name.c_str(), value.c_str(), 1);

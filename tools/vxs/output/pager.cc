@@ -1,10 +1,12 @@
 #include "tools/vxs/output/pager.hh"
 
 #include <fcntl.h>
+#include <langinfo.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <atomic>
+#include <clocale>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
@@ -32,6 +34,15 @@ std::string pager_command() {
   return term == nullptr || std::string_view(term) == "dumb" ? "" : "less";
 }
 
+/// Whether the locale is installed and uses UTF-8. "" names the one that the environment selects.
+bool is_utf8_locale(const char* name) {
+  auto* const locale = ::newlocale(LC_ALL_MASK, name, nullptr);
+  if (locale == nullptr) return false;
+  const bool is_utf8 = std::string_view(::nl_langinfo_l(CODESET, locale)) == "UTF-8";
+  ::freelocale(locale);
+  return is_utf8;
+}
+
 /// Starts `command` with `input` as its standard input. Returns its pid, or 0 on failure.
 pid_t spawn_pager(const std::string& command, int input) {
   std::vector<std::string> args{command};
@@ -40,7 +51,13 @@ pid_t spawn_pager(const std::string& command, int input) {
     // program was not found.
     args = {"/bin/sh", "-c", "trap : INT QUIT\n" + command + "\n[ $? -ne 127 ] || exec cat"};
   }
-  auto pager = Subprocess::start({.arguments = args, .descriptors = {{STDIN_FILENO, input}}});
+  Subprocess::Options options{.arguments = args, .descriptors = {{STDIN_FILENO, input}}};
+  // The output is UTF-8 in every locale. Other pagers than less follow only the locale, and some
+  // hosts have no C.UTF-8. LESSCHARSET would override the user's LESSCHARDEF.
+  if (std::getenv("LESSCHARSET") == nullptr && std::getenv("LESSCHARDEF") == nullptr)
+    options.environment["LESSCHARSET"] = "utf-8";
+  if (!is_utf8_locale("") && is_utf8_locale("C.UTF-8")) options.environment["LC_ALL"] = "C.UTF-8";
+  auto pager = Subprocess::start(options);
   return pager ? std::move(*pager).release() : 0;
 }
 

@@ -40,6 +40,16 @@ TEST_F(TerminalTest, LongOutputGoesThroughThePager) {
   EXPECT_EQ(preferred.out, "LESS=FRX\r\n");
 }
 
+TEST_F(TerminalTest, PagerExpectsUtf8InAnyLocale) {
+  std::map<std::string, std::string> variables{{"VXS_PAGER", "echo $LESSCHARSET $(locale charmap)"},
+                                               {"LC_ALL", "C"}};
+  EXPECT_EQ(on_terminal({"log"}, variables).out, "utf-8 UTF-8\r\n");
+  variables["LC_ALL"] = "xx_XX.UTF-8";
+  EXPECT_EQ(on_terminal({"log"}, variables).out, "utf-8 UTF-8\r\n");
+  variables["LESSCHARSET"] = "latin1";
+  EXPECT_EQ(on_terminal({"log"}, variables).out, "latin1 UTF-8\r\n");
+}
+
 TEST_F(TerminalTest, PagerIsSkippedWhenDisabledOrUnsuitable) {
   std::map<std::string, std::string> variables{{"PAGER", kPrefixingPager}};
   const std::string plain = on_terminal({"log"}).out;
