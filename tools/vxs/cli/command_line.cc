@@ -222,7 +222,7 @@ std::optional<Invocation> parse_command_line(const std::vector<CommandGroup>& gr
       "  5  (why) The answer is unknown");
   exit_code = kExitOk;
   if (argc <= 1) {
-    std::cout << format_help(app);
+    std::cout << format_overview(app);
     return std::nullopt;
   }
   const std::vector<const char*> args = expand_bare_colour(app, argc, argv);

@@ -42,12 +42,17 @@ constexpr std::array<std::pair<const char*, const char*>, 4> kPlaceholders{{
 
 /// Words that are not commands, and the commands that serve their purpose. `xl list` and
 /// `docker ps` list VMs.
-constexpr std::array<std::pair<std::string_view, std::string_view>, 14> kEquivalents{{
+constexpr auto kEquivalents = std::to_array<std::pair<std::string_view, std::string_view>>({
     {"activity", "'top time'"},
     {"at", "'ls --at REV' or 'read --at REV'"},
+    {"cat", "'read'"},
+    {"compare", "'diff'"},
     {"conflicts", "'log --failed' or 'top conflicts'"},
+    {"diagnose", "'why'"},
     {"get", "'read'"},
     {"grep", "'log --grep'"},
+    {"gui", "'web'"},
+    {"history", "'log'"},
     {"list", "'vms'"},
     {"names", "'vms --names'"},
     {"ps", "'vms'"},
@@ -56,8 +61,11 @@ constexpr std::array<std::pair<std::string_view, std::string_view>, 14> kEquival
     {"revert", "'restore'"},
     {"rm", "the program 'xenstore-rm'"},
     {"search", "'log --grep'"},
+    {"tree", "'ls'"},
+    {"ui", "'web'"},
+    {"undo", "'restore'"},
     {"write", "the program 'xenstore-write'"},
-}};
+});
 
 /// Pairs of a term and its explanation.
 using HelpRows = std::vector<std::pair<std::string, std::string>>;
@@ -275,6 +283,21 @@ std::string format_help(const CLI::App& command) {
   if (const std::string footer = command.get_footer(); !footer.empty()) out += '\n' + footer + '\n';
   return out + (is_root ? "\nRun 'vxs help COMMAND' for details and examples.\n"
                         : "\nRun 'vxs help' for the global options.\n");
+}
+
+std::string format_overview(const CLI::App& root) {
+  HelpRows groups;
+  for (const CLI::App* const command : all_subcommands(root)) {
+    if (groups.empty() || groups.back().first != command->get_group()) {
+      groups.emplace_back(command->get_group(), command->get_name());
+    } else {
+      groups.back().second += ", " + command->get_name();
+    }
+  }
+  return fmt::format(
+      "{}\n\nUsage: {}\n{}\nRun 'vxs --help' for descriptions and options, or 'vxs help "
+      "COMMAND'.\n",
+      command_summary(root), command_synopsis(root), help_section("Commands", groups));
 }
 
 std::string format_short_usage(const CLI::App& command) {

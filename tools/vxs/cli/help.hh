@@ -17,6 +17,9 @@ namespace vxs::tools {
 
 [[nodiscard]] std::string format_help(const CLI::App& command);
 
+/// Returns only the names of the commands, so that the text fits a terminal of 24 lines.
+[[nodiscard]] std::string format_overview(const CLI::App& root);
+
 /// Returns the lines that follow a usage error: the synopsis and a pointer to the help.
 [[nodiscard]] std::string format_short_usage(const CLI::App& command);
 

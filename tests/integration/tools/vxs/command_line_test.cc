@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 
 #include <sys/wait.h>
+#include <algorithm>
 #include <fstream>
 
 #include <cstdlib>
@@ -54,8 +55,9 @@ TEST_F(CommandLineTest, UsageErrorsExitWithCode2) {
 TEST_F(CommandLineTest, HelpAndVersionAreAlsoCommands) {
   const VxsResult without_arguments = run_vxs({});
   EXPECT_EQ(without_arguments.exit_code, 0);
-  EXPECT_EQ(without_arguments.out, vxs({"--help"}).out);
-  EXPECT_EQ(without_arguments.out, vxs({"help"}).out);
+  EXPECT_LT(std::ranges::count(without_arguments.out, '\n'), 23) << "it must fit a terminal";
+  EXPECT_THAT(without_arguments.out, testing::AllOf(HasSubstr("vms, why"), HasSubstr("version")));
+  EXPECT_EQ(vxs({"--help"}).out, vxs({"help"}).out);
   EXPECT_EQ(vxs({"help", "log"}).out, vxs({"log", "--help"}).out);
   EXPECT_THAT(vxs({"help", "pin", "add"}).out,
               HasSubstr("Usage: vxs pin add [OPTIONS] NAME [REV]"));

@@ -101,7 +101,8 @@ class SavedHistoryTest(unittest.TestCase):
         self.assertNotIn("did you mean", self.vxs("log --stat").stderr)
         for command, advice in (("get", "'read'"), ("write", "'xenstore-write'"), ("revert", "'restore'"),
                                 ("grep xenbr7", "'log --grep'"), ("log xenbr7", "'log --grep'"),
-                                ("races", "'log --races'"),
+                                ("races", "'log --races'"), ("undo 95", "'restore'"), ("history /vm", "'log'"),
+                                ("ui", "'web'"), ("cat /vm", "'read'"),
                                 ("why #184", "'vxs -R races.git show 184'")):
             self.assertIn(advice, self.vxs(command).stderr)
 
