@@ -33,6 +33,54 @@ bool is_hotplug_failure(std::string_view path, std::string_view value) noexcept 
   return place.key == "hotplug-error";
 }
 
+bool differs_between_starts(std::string_view path) noexcept {
+  static constexpr auto kGlobs = std::to_array<std::string_view>({
+      // Shared pages and event channels.
+      "/**/*ring-ref*",
+      "/**/page-ref*",
+      "/**/*-ref",
+      "/**/*-gref",
+      "/**/*event-channel*",
+      "/**/*evtchn*",
+      "/**/port",
+      // Processes, and their users, terminals and sockets.
+      "/**/*-pid",
+      "/**/pid",
+      "/**/device-model-kill-uid",
+      "/**/tty",
+      "/**/vnc-port",
+      "/**/tc-port",
+      // The backend domain's devices.
+      "/**/physical-device",
+      "/**/physical-device-path",
+      "/**/node",
+      "/**/diskseq",
+      "/**/vif-ifindex",
+      // Generated identifiers.
+      "/**/domid",
+      "/**/dmid",
+      "/**/uuid",
+      "/**/mac",
+      "/**/unique-id",
+      "/**/generation-id",
+      "/**/generation-id-address",
+      "/**/reservation-id",
+      // Times and measurements.
+      "/**/start_time",
+      "/**/create-time",
+      "/**/memory/meminfo",
+      "/**/memory/swapinfo",
+      "/**/memory/memory-offset",
+  });
+  return std::ranges::any_of(
+      kGlobs, [path](std::string_view glob) { return protocol::path_glob_matches(glob, path); });
+}
+
+bool holds_domid(std::string_view path) noexcept {
+  return path.ends_with("/backend-id") || path.ends_with("/frontend-id") ||
+         path.ends_with("domid") || protocol::path_glob_matches("/local/domain/*/target", path);
+}
+
 bool may_hold_disk_target(std::string_view path) noexcept {
   static constexpr std::array<std::string_view, 8> kGlobs{
       "/**/*params",                 // including xenopsd's qemu-params

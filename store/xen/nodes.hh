@@ -12,6 +12,13 @@ namespace vxs::xen {
 /// Returns true if a hotplug script reports its failure by writing `value` to this node.
 [[nodiscard]] bool is_hotplug_failure(std::string_view path, std::string_view value) noexcept;
 
+/// Returns true if the node's value is allocated or measured anew in each start of a VM, as a grant
+/// reference, an event channel or a process ID is.
+[[nodiscard]] bool differs_between_starts(std::string_view path) noexcept;
+
+/// Returns true if the node's value is a domid.
+[[nodiscard]] bool holds_domid(std::string_view path) noexcept;
+
 /// Returns true if the node may hold the target of a disk, or a copy of one.
 [[nodiscard]] bool may_hold_disk_target(std::string_view path) noexcept;
 

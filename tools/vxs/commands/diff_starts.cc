@@ -3,13 +3,14 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <iostream>
 #include <map>
 #include <utility>
 #include <vector>
 
+#include "store/base/numbers.hh"
 #include "store/history/reader/tree_diff.hh"
+#include "store/xen/nodes.hh"
 #include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 #include "store/xen/uuid.hh"
@@ -25,27 +26,6 @@ namespace {
 
 /// A guest can create any number of nodes.
 constexpr std::size_t kMaxStartNodes = 5'000;
-
-/// Whether the node is expected to differ between any two starts, for example a grant reference, an
-/// event channel or a generated identifier.
-bool always_differs(std::string_view path) {
-  constexpr std::array<std::string_view, 12> kNames{"port",
-                                                    "mac",
-                                                    "tty",
-                                                    "physical-device",
-                                                    "physical-device-path",
-                                                    "uuid",
-                                                    "node",
-                                                    "unique-id",
-                                                    "dmid",
-                                                    "start_time",
-                                                    "vnc-port",
-                                                    "domid"};
-  const std::string_view name = path.substr(path.rfind('/') + 1);
-  return std::ranges::find(kNames, name) != kNames.end() ||
-         name.find("ring-ref") != std::string_view::npos || name.starts_with("event-channel") ||
-         name.starts_with("page-ref");
-}
 
 void replace_uuids(std::string& text) {
   for (std::size_t pos = 0; pos + xen::kUuidLength <= text.size(); ++pos) {
@@ -97,6 +77,9 @@ class StartSnapshot {
                                    record, is_part_of_start));
       previous = commit.tree;
     }
+    name_related_domains();
+    for (auto& [path, node] : std::exchange(nodes_, {}))
+      nodes_.emplace(normalised_path(path), std::move(node));
     return {};
   }
 
@@ -108,21 +91,31 @@ class StartSnapshot {
     std::string value = node.value;
     replace_uuids(value);
     const std::string domid = std::to_string(vm_.domid);
-    if (value == domid && node.path.ends_with("-id")) return "DOMID";
+    if (xen::holds_domid(node.path) || node.path.ends_with("-id")) {
+      if (value == domid) return "DOMID";
+      if (const auto role = roles_.find(value); role != roles_.end() && xen::holds_domid(node.path))
+        return role->second;
+    }
     if (value.starts_with('/')) {
-      value += '/';
+      value = with_roles(value) + '/';
       replace_all(value, '/' + domid + '/', "/DOMID/");
     }
+    // libxl connects a stub domain's consoles to files that are named after its guest's domid.
+    if (const std::size_t dot = value.rfind('.'); value.starts_with("file:") &&
+                                                  dot != std::string::npos &&
+                                                  roles_.contains(value.substr(dot + 1)))
+      value.resize(dot);
     if (replace_name && !vm_.name.empty() && node.path.find("/state") == std::string::npos) {
       replace_all(value, vm_.name, "NAME");
     }
     return value;
   }
-  [[nodiscard]] std::vector<protocol::PermEntry> normalised_perms(const Node& node) const {
-    std::vector<protocol::PermEntry> perms = node.perms;
-    for (protocol::PermEntry& entry : perms) {
-      entry.incarnation = 0;
-      if (entry.domid == vm_.domid) entry.domid = kDomIdAny;
+  [[nodiscard]] auto normalised_perms(const Node& node) const {
+    std::vector<std::pair<std::string, protocol::Access>> perms;
+    for (const protocol::PermEntry& entry : node.perms) {
+      std::string domain = entry.domid == vm_.domid ? "DOMID" : std::to_string(entry.domid);
+      if (const auto role = roles_.find(domain); role != roles_.end()) domain = role->second;
+      perms.emplace_back(std::move(domain), entry.access);
     }
     return perms;
   }
@@ -171,10 +164,40 @@ class StartSnapshot {
            !parsed.subpath.starts_with("/attr/");
   }
 
-  /// Replaces the VM's domid with a placeholder: "/local/domain/0/backend/vif/DOMID/0/state".
+  /// A driver domain keeps its name when it restarts, and a stub domain restarts with its guest.
+  void name_related_domains() {
+    for (const diagnosis::Device& device : instance_.diagnosis.devices) {
+      const std::string label = vm_.label_of(device.record.backend_domid);
+      roles_[std::to_string(device.record.backend_domid)] =
+          '<' + label.substr(0, label.rfind(" (")) + '>';
+    }
+    roles_[std::to_string(vm_.device_model.domid)] = "STUB";
+    const auto target = nodes_.find(xen::domain_path(vm_.domid, "target"));
+    if (target != nodes_.end() && parse_integer<DomId>(target->second.value))
+      roles_[target->second.value] = "GUEST";
+    roles_.erase("0");
+    roles_.erase(std::to_string(vm_.domid));
+  }
+
+  /// Replaces the related domains in a path: "/local/domain/<netvm>/backend".
+  [[nodiscard]] std::string with_roles(const std::string& path) const {
+    const xen::Place place = xen::parse(path);
+    std::string result = path;
+    const auto guest = roles_.find(std::to_string(place.domid.value_or(0)));
+    if (place.area == xen::Area::kDeviceModel && guest != roles_.end()) {
+      result.replace(path.size() - place.subpath.size() - guest->first.size(), guest->first.size(),
+                     guest->second);
+    }
+    if (const auto host = roles_.find(std::to_string(place.host_domid)); host != roles_.end())
+      result.replace(xen::kDomainPrefix.size(), host->first.size(), host->second);
+    return result;
+  }
+
+  /// Replaces the domids with placeholders: "/local/domain/0/backend/vif/DOMID/0/state".
   [[nodiscard]] std::string normalised_path(std::string path) const {
     const std::string domid_component = '/' + std::to_string(vm_.domid);
     const bool is_under_domain_path = xen::parse(path).host_domid == vm_.domid;
+    path = with_roles(path);
     const std::size_t backend_pos =
         is_under_domain_path ? std::string::npos : path.find(xen::kBackendPrefix);
     const std::size_t pos =
@@ -183,14 +206,15 @@ class StartSnapshot {
   }
 
   void record_change(const reader::NodeChange& change, std::int64_t offset_us) {
-    if (!change.new_value || always_differs(change.path)) return;
-    nodes_.insert_or_assign(normalised_path(change.path),
+    if (!change.new_value || xen::differs_between_starts(change.path)) return;
+    nodes_.insert_or_assign(change.path,
                             Node{change.path, *change.new_value, change.new_perms, offset_us});
   }
 
   const Instance& instance_;
   const diagnosis::Lifecycle& vm_;
   std::map<std::string, Node> nodes_;
+  std::map<std::string, std::string> roles_;  ///< The placeholders of related domids, except 0.
 };
 
 struct Difference {
