@@ -76,6 +76,29 @@ class CausesTest(unittest.TestCase):
                     self.expect(f"{side}-{quota}", "failed", "quota_exceeded", f"{who} exceeded its '{quota}'")
                     self.assertRegex(checker.check_vm(f"{side}-{quota}"), "leak0|TRANSACTION_START")
 
+    def test_quota_advice_lists_the_leak(self):
+        for quota in ("watches", "nodes"):
+            with self.subTest(quota):
+                exhaust(self.host.start_vm(quota), quota)
+                checker = self.checker()
+                text = checker.text("quota", quota)
+                self.assertIn("leak1", checker.check(text, checker.objects("why", quota)))
+                self.assertEqual("Owned nodes" in text, quota == "nodes")
+
+    def test_restart_of_a_driver_domain_is_no_difference_between_starts(self):
+        for pid in (700, 800):
+            driver, guest = self.host.start_vm("net"), self.host.start_vm("web", connects=False)
+            self.host.write(f"{guest.home}/image/device-model-pid", pid)
+            self.host.write(f"{guest.home}/platform/generation-id", f"{pid}:1")
+            self.host.write(f"{guest.home}/memory/target", pid)
+            self.attach(guest, driver)
+            self.wait()
+            self.host.destroy_vm(guest)
+            self.host.destroy_vm(driver)
+        self.wait()
+        changes = self.host.vxs("--json", "diff", "--starts", "web/2", "web/4").stdout.splitlines()
+        self.assertEqual([json.loads(line)["path"] for line in changes], [f"{guest.home}/memory/target"])
+
     def test_omitted_refusal_and_emulated_device(self):
         guest, windows = self.host.start_vm("web"), self.host.start_vm("windows", connects=False)
         for _ in range(20):

@@ -19,6 +19,7 @@
 #include "tools/vxs/commits/refusal_format.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/suggested_command.hh"
 #include "tools/vxs/health/usage_format.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
@@ -78,27 +79,38 @@ Result<std::vector<RecentRefusal>> recent_refusals(const reader::Repository& rep
   return refusals;
 }
 
-/// Returns advice if the domain exceeded the quota or reached 90% of it, otherwise "".
-std::string quota_advice(const std::string& label, const client::ResourceUsage& resource) {
-  if (resource.limit == 0) return {};
-  const std::uint64_t suggested = resource.limit * 2;
-  if (resource.exceeded_count != 0) {
-    return fmt::format("{}. If you trust this guest, raise the quota to {}.",
-                       format_quota_exceeded(label, resource), suggested);
-  }
-  if (resource.peak * 10 < resource.limit * 9) return {};
-  return fmt::format("{} came close to its '{}' quota: {} of {}. Consider raising it to {}.", label,
-                     resource.name, format_amount(resource, resource.peak),
-                     format_amount(resource, resource.limit), suggested);
+/// Whether the domain exceeded the quota or reached 90% of it.
+bool needs_attention(const client::ResourceUsage& resource) {
+  return resource.limit != 0 &&
+         (resource.exceeded_count != 0 || resource.peak * 10 >= resource.limit * 9);
 }
 
-std::vector<std::string> collect_advice(const client::DomainUsage& domain,
+/// A higher quota only postpones the failure if the domain leaks watches or nodes.
+std::string quota_remedy(DomId domid, const client::ResourceUsage& resource) {
+  std::string start = "Reduce";
+  if (resource.name == "watches") {
+    start = fmt::format("Run 'vxs watches --by dom{}' to list its watches. Then reduce", domid);
+  } else if (resource.name == "nodes") {
+    start = fmt::format("Run 'vxs ls dom{}:' to list its nodes. Then reduce", domid);
+  }
+  return start + " the usage or, if you trust this guest, raise the quota.";
+}
+
+std::vector<std::string> collect_advice(const Context& context, const client::DomainUsage& domain,
                                         const std::string& name) {
+  const std::string label = domain_label(domain.domid, name);
   std::vector<std::string> messages;
   for (const client::ResourceUsage& resource : domain.resources) {
-    if (auto message = quota_advice(domain_label(domain.domid, name), resource); !message.empty()) {
-      messages.push_back(std::move(message));
-    }
+    if (!needs_attention(resource)) continue;
+    const std::string fact =
+        resource.exceeded_count != 0
+            ? format_quota_exceeded(label, resource)
+            : fmt::format("{} came close to its '{}' quota: {} of {}", label, resource.name,
+                          format_amount(resource, resource.peak),
+                          format_amount(resource, resource.limit));
+    messages.push_back(
+        fact + ". " +
+        with_source(context.common, quota_remedy(static_cast<DomId>(domain.domid), resource)));
   }
   return messages;
 }
@@ -126,7 +138,7 @@ void add_details_json(Json& json, const GuestDetails& details) {
 }
 
 Json quota_json(const client::DomainUsage& domain, const std::string& name,
-                const GuestDetails& details) {
+                const std::vector<std::string>& advice, const GuestDetails& details) {
   Json resources = Json::array();
   for (const client::ResourceUsage& resource : domain.resources) {
     resources.push_back(
@@ -149,12 +161,13 @@ Json quota_json(const client::DomainUsage& domain, const std::string& name,
   json["limited"] = domain.has_quotas;
   json["throttled"] = domain.throttle_reasons;
   json["resources"] = std::move(resources);
-  json["advice"] = collect_advice(domain, name);
+  json["advice"] = advice;
   add_details_json(json, details);
   return json;
 }
 
-void write_table(Output& out, const client::DomainUsage& domain, const std::string& name) {
+void write_table(Output& out, const client::DomainUsage& domain, const std::string& name,
+                 const std::vector<std::string>& advice) {
   out.write(Colour::kBold, domain_label(domain.domid, name));
   if (!domain.has_quotas) out.write("  (no quotas: not a connected guest)");
   for (const auto& reason : domain.throttle_reasons) {
@@ -169,14 +182,15 @@ void write_table(Output& out, const client::DomainUsage& domain, const std::stri
         "  " + table.line(printable(resource.name), format_amount(resource, resource.used), limit,
                           format_amount(resource, resource.peak), resource.exceeded_count));
   }
-  for (const auto& message : collect_advice(domain, name))
-    out.write("  " + printable(message) + "\n");
+  for (const auto& message : advice) out.write("  " + printable(message) + "\n");
 }
 
 void write_subtrees(Output& out, const client::DomainUsage& domain,
                     const std::vector<client::OwnedSubtree>& subtrees) {
   const client::ResourceUsage* const nodes = node_usage(domain);
   if (subtrees.empty() || nodes == nullptr) return;
+  // The nodes would distract from another quota.
+  if (!needs_attention(*nodes) && std::ranges::any_of(domain.resources, needs_attention)) return;
   const std::string domain_path = xen::domain_path(static_cast<DomId>(domain.domid)) + '/';
   std::uint64_t remaining = nodes->used;
   out.write("  Owned nodes:\n");
@@ -222,7 +236,7 @@ class DetailsReader {
       if (client.command.empty() && client.domid == domain.domid) details.activity = client;
     }
     const client::ResourceUsage* const nodes = node_usage(domain);
-    if (is_single_domain_ || (nodes != nullptr && !quota_advice("", *nodes).empty())) {
+    if (is_single_domain_ || (nodes != nullptr && needs_attention(*nodes))) {
       if (auto subtrees = client::query_owned_subtrees(socket_, domain.domid)) {
         details.subtrees = std::move(*subtrees);
       }
@@ -277,10 +291,11 @@ int run(Context& context, const QuotaOptions& options) {
     const std::string name =
         store && domain.has_quotas ? client::read_domain_name(store->get(), domain.domid) : "";
     const GuestDetails details = details_reader.read(domain);
+    const auto advice = collect_advice(context, domain, name);
     if (context.json()) {
-      context.out.write(json_line("quota", quota_json(domain, name, details)));
+      context.out.write(json_line("quota", quota_json(domain, name, advice, details)));
     } else {
-      write_table(context.out, domain, name);
+      write_table(context.out, domain, name, advice);
       write_details(context.out, domain, details);
     }
   }
