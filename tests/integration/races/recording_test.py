@@ -24,6 +24,11 @@ KNOWN_RACES = [
     ("recordings/foreign-guests", "overwrite", "/local/domain/500"),
     # A script's error brings back the directory that xenopsd has removed.
     ("vxenstored/xenopsd", "recreated", "/local/domain/0/backend/vif/7"),
+    # Harmless: each qrexec call creates the vchan directory that the previous call removed.
+    *[("recordings/qubes", "recreated", f"/local/domain/0/data/vchan/{domid}") for domid in [3] + [4] * 9 + [5] * 5],
+    # Harmless: a driver reads the other end of a removed vif shortly before xl adds it again.
+    *[("recordings/qubes", "early_denial", "/local/domain/3/backend/vif/4/0/state")] * 3,
+    *[("recordings/qubes", "early_denial", "/local/domain/5/device/vif/0/state")] * 2,
 ]
 
 
