@@ -60,7 +60,9 @@ def mismatches(label, diagnosis):
         place, hint = REASONS[label]["place"], found.get("hint") or ""
         checks[f"the advice names {place}"] = place in hint
         if place == "xl's output":
-            checks["the advice names none of Xen's logs"] = "/var/log/xen/" not in hint
+            is_script = cause["kind"] in ("hotplug_silent", "hotplug_timeout")
+            logs = set(re.findall(r"/var/log/xen/([\w./-]*\w)", hint)) - {"store.pcapng", "trace.log"}
+            checks["the advice names only a script's own log"] = logs == ({"xen-hotplug.log"} if is_script else set())
     if truth["in_xenstore"] == "yes" and truth["device"] != "-":
         devices = truth["device"].split(",")
         blamed = [finding["device"] for finding in diagnosis["findings"]]
@@ -133,8 +135,14 @@ class RecordingsTest(unittest.TestCase):
                 self.check_listing(diagnosis, "--at", revision(time))
 
     def test_foreign_guests(self):
-        self.load(RECORDINGS / "foreign-guests.fast-export.xz")
-        for label, row in read_table(RECORDINGS / "foreign-guests.tsv").items():
+        self.check_outcomes("foreign-guests")
+
+    def test_programs_of_qubes_os(self):
+        self.check_outcomes("qubes")
+
+    def check_outcomes(self, name):
+        self.load(RECORDINGS / f"{name}.fast-export.xz")
+        for label, row in read_table(RECORDINGS / f"{name}.tsv").items():
             with self.subTest(label):
                 diagnosis = self.why(row["vm"], "--at", row["at"])
                 text = " ".join(diagnosis["text"].split())
@@ -156,6 +164,13 @@ class RecordingsTest(unittest.TestCase):
     def test_script_is_not_blamed_for_the_death_of_xenopsd(self):
         self.load(RECORDINGS / "vxenstored/xenopsd.fast-export.xz")
         self.assertNotIn("xvda", [finding["device"] for finding in self.why("nobr")["findings"]])
+
+    def test_healthy_starts_with_stub_domains_differ_only_in_their_configuration(self):
+        self.load(RECORDINGS / "foreign-guests.fast-export.xz")
+        for starts, names in ((("vm33", "vm34"), {"params"}), (("vm33-dm", "vm34-dm"), {"params", "output"})):
+            changes = json_lines(self.vxs("--json", "diff", "--starts", *starts))
+            self.assertEqual({change["path"].rpartition("/")[2] for change in changes}, names)
+            self.assertNotIn("qemu-save", str(changes))
 
     def test_logs_give_the_same_causes(self):
         for name, label, vm, time in self.marks_of("*/*.log.xz"):

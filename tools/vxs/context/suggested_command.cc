@@ -9,6 +9,7 @@ namespace {
 
 constexpr std::string_view kQuotedProgram = "'vxs ";
 constexpr std::string_view kQuotedUnset = "'env -u VXS_REPOSITORY ";
+constexpr std::string_view kQuotedControl = "'xenstore-control ";
 
 /// Returns the position after the quote that closes the one at `open`, or the size of `text`.
 std::size_t quoted_command_end(std::string_view text, std::size_t open) {
@@ -77,7 +78,7 @@ std::string with_source(const CommonOptions& common, std::string_view advice,
 }
 
 std::string mask_command_spaces(std::string advice) {
-  for (const std::string_view start : {kQuotedProgram, kQuotedUnset}) {
+  for (const std::string_view start : {kQuotedProgram, kQuotedUnset, kQuotedControl}) {
     for (std::size_t i = 0; (i = find_command(advice, start, i)) != std::string::npos;) {
       for (const std::size_t end = quoted_command_end(advice, i); i < end; ++i) {
         if (advice[i] == ' ') advice[i] = '_';

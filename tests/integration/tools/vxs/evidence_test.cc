@@ -177,7 +177,8 @@ TEST_F(LiveEvidence, OmittedRefusalsAreCountedBeforeTheRelease) {
   support::FakeGuest& guest = start_guest(1, "app");
   for (int i = 0; i < 50; ++i) ASSERT_EQ(support::write(guest, "/tool", ""), "EACCES");
   ASSERT_EQ(dom0_.call(support::kRelease, support::zstrings({"1"})).error(), "");
-  EXPECT_THAT(run({"why", "app"}).out, HasSubstr("omitted at least 47 refused requests"));
+  EXPECT_THAT(run({"log", "--op", "refused", "--vm", "app"}).err,
+              HasSubstr("at least 47 refused requests were omitted"));
   EXPECT_THAT(run({"status"}).out, HasSubstr("47 refused requests omitted"));
 }
 

@@ -25,6 +25,8 @@ using tools::format_elapsed;
 
 constexpr const char* kFrontendDriver = "the guest's frontend driver";
 constexpr const char* kGuestLog = "the guest's console or kernel log";
+constexpr const char* kScriptLog = "/var/log/xen/xen-hotplug.log";
+constexpr const char* kDevdLog = "/var/log/xen/xldevd.log";
 
 std::string_view frontend_driver(const DeviceRecord& device) {
   return xen::find_device_class(device.device_class).frontend_driver;
@@ -219,6 +221,9 @@ class DeviceRules {
   }
   [[nodiscard]] std::string backend_log() const {
     if (device_.is_served_by_qemu() && device_.backend_domid == 0) return device_model_log(vm_);
+    if (device_.is_served_by_qemu())
+      return fmt::format("/var/log/xen/qdisk-{}.log and {}{}", vm_.domid, kDevdLog,
+                         in_backend_domain());
     if (device_.backend_class == "vbd3")
       return "the messages of tapback and tapdisk in the system log" + in_backend_domain();
     return "the kernel log (dmesg) of " + vm_.label_of(device_.backend_domid);
@@ -228,11 +233,17 @@ class DeviceRules {
     const bool may_run = device_.is_served_by_qemu() && !vm_.ended_at;
     return (may_run ? "Check that QEMU is running, and read " : "Read ") + backend_log();
   }
-  /// Only for a script that reported an error. Otherwise, its caller has the reason.
+  /// The places to which the script writes its own messages.
   [[nodiscard]] std::string script_log() const {
-    if (vm_.toolstack == Lifecycle::Toolstack::kXenopsd)
-      return toolstack_log(vm_) + " and the system log";
-    return "/var/log/xen/xen-hotplug.log and the system log" + in_backend_domain();
+    if (vm_.toolstack == Lifecycle::Toolstack::kXenopsd && device_.backend_domid == 0)
+      return toolstack_log(vm_) + " and the system log (on XCP-ng, daemon.log and user.log)";
+    return fmt::format("{} and the system log{}", kScriptLog, in_backend_domain());
+  }
+  /// Only its caller records that a script could not be executed, was killed or exited silently.
+  [[nodiscard]] std::string silent_script_log() const {
+    if (device_.backend_domid != 0) return fmt::format("{}, {}", kDevdLog, script_log());
+    if (vm_.toolstack == Lifecycle::Toolstack::kXenopsd) return script_log();
+    return fmt::format("{}. The script's own messages are in {}", toolstack_log(vm_), script_log());
   }
 
   // Explicit errors.
@@ -294,12 +305,23 @@ class DeviceRules {
     const bool has_message = last->text != "error";
     const char* const no_message =
         vm_.is_partial ? "; the input does not show its message" : " without an error message";
+    return script_finding(
+        *last, fmt::format("failed on {}{}", name_, has_message ? ": " + last->text : no_message),
+        fmt::format("Check the configuration of {} against this error", name_));
+  }
+
+  /// Names the author of the report if it is the toolstack, which may never have run the script.
+  [[nodiscard]] Finding script_finding(const DeviceStep& report, const std::string& failure,
+                                       const std::string& check) const {
+    const bool is_by_toolstack =
+        !report.stamp.is_inferred && report.stamp.actor == vm_.created_at.actor &&
+        (vm_.is_created_by_command() || vm_.toolstack != Lifecycle::Toolstack::kXl);
     return error_finding(
-        Cause::kHotplugError, last->stamp,
-        fmt::format("{} failed on {}{}", script_name(), name_,
-                    has_message ? ": " + last->text : no_message),
-        fmt::format("Check the configuration of {} against this error, and read {}", name_,
-                    script_log()));
+        Cause::kHotplugError, report.stamp,
+        fmt::format("{}{} {}", is_by_toolstack ? toolstack_name(vm_) + " reported that " : "",
+                    script_name(), failure),
+        fmt::format("{}, and read {}", check,
+                    is_by_toolstack ? silent_script_log() : script_log()));
   }
 
   /// Returns the steps since the device was last connected, starting with those just before it lost
@@ -457,10 +479,11 @@ class DeviceRules {
         std::ranges::find(steps_, Component::kHotplugScript, &DeviceStep::component);
     if (!lacks_disk || state_.backend == Xenbus::kConnected || report == steps_.end())
       return std::nullopt;
-    return error_finding(
-        Cause::kImageMissing, report->stamp,
-        fmt::format("{} found no disk for {} at {}", script_name(), name_, device_.params),
-        fmt::format("Check that {} exists{}", device_.params, in_backend_domain()));
+    return error_finding(Cause::kImageMissing, report->stamp,
+                         fmt::format("{} reported success on {}, but provided no disk for {}",
+                                     script_name(), name_, device_.params),
+                         fmt::format("Check that {} exists{}, and read {}", device_.params,
+                                     in_backend_domain(), script_log()));
   }
 
   [[nodiscard]] std::optional<Finding> orphaned_nodes() const {
@@ -468,9 +491,10 @@ class DeviceRules {
     return judge(
         backend_name(),
         {Cause::kOrphanedNodes, kInitTimeout,
-         fmt::format("the backend of {} was left over from an earlier dom{}, so its driver did not "
-                     "reinitialise it",
-                     name_, vm_.domid),
+         fmt::format(
+             "the backend of {} was left over from an earlier dom{}, and its driver did not "
+             "reinitialise it",
+             name_, vm_.domid),
          "Run 'vxs vms --orphans', remove the nodes that it lists, and start the VM again"});
   }
 
@@ -669,7 +693,7 @@ class DeviceRules {
       case Component::kToolstack:
         return toolstack_silence();
       case Component::kHotplugScript:
-        return device_.has_udev_script ? udev_script_silence() : script_silence();
+        return script_silence();
       case Component::kBackend:
         return backend_silence();
       default:
@@ -710,75 +734,62 @@ class DeviceRules {
              device_.backend_class == "qdisk" ? ' ' + device_.params : "", in_backend_domain())});
   }
 
-  [[nodiscard]] std::optional<Finding> script_silence() const {
-    const std::string script = script_name();
-    const std::string waited = format_elapsed(waited_us());
-    const std::string hint =
-        fmt::format("Check that {} exists and is executable, and read {}",
-                    device_.script.empty() ? "the script" : device_.script, toolstack_log(vm_));
-    if (device_.backend_domid != 0) {
-      // libxl does not wait for this script, so the guest runs without the device.
-      return judge(
-          script,
-          {Cause::kHotplugSilent, kHotplugScriptTimeout,
-           fmt::format("{} has not reported on {} for {}", script, name_, waited),
-           fmt::format("Check that 'xl devd' (xendriverdomain.service) is running{}, and read "
-                       "/var/log/xen/xldevd.log there",
-                       in_backend_domain()),
-           // Some backends, such as unikernels, run no script.
-           state_.frontend == Xenbus::kInitialising ? Verdict::kUnknown : Verdict::kFailed});
+  /// Returns the check that the script can run at all, and its logs.
+  [[nodiscard]] std::string silent_script_hint() const {
+    const std::string path = device_.script.empty() ? "the script" : device_.script;
+    std::string check = path + " exists and is executable";
+    if (device_.has_udev_script) {
+      check = fmt::format("udev is running{} and has a rule that runs {} for {} backends",
+                          in_backend_domain(), path, device_.backend_class);
+    } else if (device_.backend_domid != 0) {
+      check = fmt::format("'xl devd' (xendriverdomain.service) is running{} and that {} there",
+                          in_backend_domain(), check);
     }
-    const bool is_late = waited_us() >= kHotplugScriptTimeout - kTimeoutTolerance;
-    if (cutoff_.kind == Cutoff::Kind::kAborted) {
-      if (is_late) {
-        return judge(script,
-                     {Cause::kHotplugTimeout, kHotplugScriptTimeout,
-                      fmt::format("{} hung on {}, and {} gave up after {}", script, name_,
-                                  toolstack_name(vm_), waited),
-                      "Read " + toolstack_log(vm_) +
-                          ". To see where the script stops, run 'ps axf' during another attempt"});
-      }
-      return judge(script,
-                   {Cause::kHotplugSilent, 0,
-                    fmt::format("{} failed on {} {} without reporting an error", script, name_,
-                                waited_us() < kSecond ? "at once" : "after " + waited),
-                    hint});
-    }
-    const bool is_abandoned = !vm_.guest_started_at && !device_.is_hotplugged;
-    if (is_abandoned && is_late && vm_.last_setup_step().seq <= steps_.back().stamp.seq) {
-      // libxl would have killed the script and destroyed the domain.
-      return judge(script, {Cause::kToolstackExited, kHotplugScriptTimeout + 5 * kSecond,
-                            fmt::format("{} never reported on {}, and {} did not clean up after "
-                                        "its 40 s timeout, so it probably exited or hung",
-                                        script, name_, toolstack_name(vm_)),
-                            "Destroy the paused domain, and read " + toolstack_log(vm_)});
-    }
-    return judge(
-        script,
-        {Cause::kHotplugSilent, kHotplugScriptTimeout,
-         fmt::format("{} never reported on {}: it hung, or exited without writing hotplug-status",
-                     script, name_),
-         hint});
+    return fmt::format("Check that {}, and read {}", check, silent_script_log());
   }
 
-  /// xenopsd only waits for a node, with a configurable timeout. A teardown therefore does not show
-  /// whether the script ran, failed or hung.
-  [[nodiscard]] std::optional<Finding> udev_script_silence() const {
-    const bool is_aborted = cutoff_.kind == Cutoff::Kind::kAborted;
-    std::string message = fmt::format("{} never reported on {}", script_name(), name_);
-    if (is_aborted) {
+  /// A silence does not show whether the script failed, hung or was never run.
+  [[nodiscard]] std::optional<Finding> script_silence() const {
+    Silence result{Cause::kHotplugSilent, kHotplugScriptTimeout,
+                   fmt::format("{} never reported on {}", script_name(), name_),
+                   silent_script_hint()};
+    // xenopsd only waits for a node, with a configurable timeout.
+    const bool is_run_by_libxl = !device_.has_udev_script;
+    const bool is_late =
+        is_run_by_libxl && waited_us() >= kHotplugScriptTimeout - kTimeoutTolerance;
+    if (is_run_by_libxl && device_.backend_domid != 0) {
+      // libxl does not wait for this script, so the guest runs without the device. Some backends,
+      // such as unikernels, run no script.
+      if (state_.frontend == Xenbus::kInitialising) result.verdict = Verdict::kUnknown;
+    } else if (cutoff_.kind == Cutoff::Kind::kAborted) {
       // The vif script notifies xenopsd, through /xapi, just before it writes hotplug-status.
       const std::optional<Stamp>& success = device_.script_succeeded_at;
-      if (success && success->time_us - cutoff_.at.time_us < kTimeoutTolerance) return std::nullopt;
-      message += fmt::format(", and {} gave up after {}", author_or(cutoff_.at, "xenopsd"),
-                             format_elapsed(waited_us()));
+      if (!is_run_by_libxl && success && success->time_us - cutoff_.at.time_us < kTimeoutTolerance)
+        return std::nullopt;
+      result.limit_us = 0;
+      // A log may have only whole seconds.
+      result.message +=
+          fmt::format(", and {} gave up {}",
+                      author_or(cutoff_.at, is_run_by_libxl ? "the toolstack" : "xenopsd"),
+                      waited_us() == 0 ? "at once" : "after " + format_elapsed(waited_us()));
+      if (is_late) {
+        result.cause = Cause::kHotplugTimeout;
+        result.message += ", so the script probably hung";
+        result.hint = fmt::format(
+            "Read {}. To see where the script stops, run 'ps axf' during another attempt",
+            silent_script_log());
+      }
+    } else if (is_late && !vm_.guest_started_at && !device_.is_hotplugged &&
+               vm_.last_setup_step().seq <= steps_.back().stamp.seq) {
+      // libxl would have killed the script and destroyed the domain.
+      result.cause = Cause::kToolstackExited;
+      result.limit_us += 5 * kSecond;
+      result.message += fmt::format(
+          ", and {} did not clean up after its 40 s timeout, so it probably exited or hung",
+          toolstack_name(vm_));
+      result.hint = "Destroy the paused domain, and read " + silent_script_log();
     }
-    return judge(script_name(),
-                 {Cause::kHotplugSilent, is_aborted ? 0 : kHotplugScriptTimeout, std::move(message),
-                  fmt::format("Check that udev is running and has a rule that runs {} for {} "
-                              "backends, and read {} and the system log",
-                              device_.script.empty() ? "xenopsd's script" : device_.script,
-                              device_.backend_class, toolstack_log(vm_))});
+    return judge(script_name(), std::move(result));
   }
 
   /// GRUB reads its disks while their frontends are only Initialised, and ignores other devices.
@@ -910,12 +921,10 @@ class DeviceRules {
     const bool was_set_up = state_.was_connected || state_.script_succeeded ||
                             (device_.created_at.is_inferred && !error->stamp.is_inferred);
     if (!was_set_up) return std::nullopt;
-    return error_finding(
-        Cause::kHotplugError, error->stamp,
-        fmt::format("{} failed while removing {}{}", script_name(), name_,
-                    error->text == "error" ? "" : ": " + error->text),
-        fmt::format("Check whether the resources of {} are still in use, and read {}", name_,
-                    script_log()));
+    return script_finding(*error,
+                          fmt::format("failed while removing {}{}", name_,
+                                      error->text == "error" ? "" : ": " + error->text),
+                          fmt::format("Check whether the resources of {} are still in use", name_));
   }
 
   [[nodiscard]] std::optional<Finding> unplug_finding() const {
@@ -967,17 +976,17 @@ class DeviceRules {
     if (is_xenopsd && is_teardown() && vm_.shutdown_reason == ShutdownReason::kSuspend)
       return std::nullopt;
     const std::int64_t closing_us = wait_->since.time_us - detach_request().time_us;
-    const std::string hint = is_open() && !is_teardown()
-                                 ? fmt::format("Detach {} again to remove its nodes, and read {}",
-                                               name_, toolstack_log(vm_))
-                                 : "Read " + toolstack_log(vm_);
+    const auto hint = [&](const std::string& log) {
+      return is_open() && !is_teardown()
+                 ? fmt::format("Detach {} again to remove its nodes, and read {}", name_, log)
+                 : "Read " + log;
+    };
     if (closing_us > close_timeout() + kTimeoutTolerance && state_.frontend != Xenbus::kAbsent) {
-      return judge(
-          requester,
-          {Cause::kUnplugTimeout, kReactionTime,
-           fmt::format("the guest took {} to release {}, so {} timed out and left its nodes behind",
-                       format_elapsed(closing_us), name_, requester),
-           hint});
+      return judge(requester, {Cause::kUnplugTimeout, kReactionTime,
+                               fmt::format("the guest took {} to release {}, so {} probably timed "
+                                           "out, and left its nodes behind",
+                                           format_elapsed(closing_us), name_, requester),
+                               hint(toolstack_log(vm_))});
     }
     const bool has_script =
         (!device_.script.empty() || state_.script_succeeded) && !device_.is_served_by_qemu();
@@ -986,18 +995,24 @@ class DeviceRules {
         is_xenopsd && device_.device_class == "vbd" && device_.was_status_cleared;
     if (has_script && !has_reported && state_.backend == Xenbus::kClosed &&
         (device_.is_offline || is_teardown())) {
-      return judge(
-          script_name(),
-          {Cause::kHotplugTimeout, kHotplugScriptTimeout,
-           fmt::format(
-               "{} probably hung {}while removing {}, which still existed {} after it had closed",
-               script_name(), is_open() ? "or failed " : "", name_, format_elapsed(waited_us())),
-           hint});
+      // Only a removal by libxl, which has waited for the script, shows that it was running.
+      const bool has_run = !is_open() && !is_xenopsd && device_.backend_domid == 0;
+      return judge(script_name(),
+                   {Cause::kHotplugTimeout, kHotplugScriptTimeout,
+                    fmt::format("{} still existed {} after it had closed, so {} probably hung{}",
+                                name_, format_elapsed(waited_us()), script_name(),
+                                has_run ? "" : ", failed or was never run"),
+                    hint(silent_script_log())});
     }
     if (is_teardown()) return std::nullopt;  // The toolstack may be waiting for another device.
+    // In a driver domain, `xl devd` removes the backend.
+    const std::string devd_log = device_.backend_domid == 0 || is_xenopsd
+                                     ? ""
+                                     : fmt::format(", and {}{}", kDevdLog, in_backend_domain());
     return judge(requester,
                  {Cause::kToolstackExited, kHotplugScriptTimeout + kReactionTime,
-                  fmt::format("{} is closed, but {} did not remove it", name_, requester), hint});
+                  fmt::format("{} is closed, but {} did not remove it", name_, requester),
+                  hint(toolstack_log(vm_) + devd_log)});
   }
 
   const Lifecycle& vm_;

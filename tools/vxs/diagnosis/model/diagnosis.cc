@@ -133,6 +133,58 @@ void add_shared_disk(const Lifecycle& vm, const DeviceRecord& device,
                                .at = device.created_at};
 }
 
+/// Whether a read that failed or returned an unexpected value could have the same symptoms.
+bool may_follow_read(const Lifecycle& vm, const Finding& finding) {
+  switch (finding.cause) {
+    case Cause::kConsoleMissing:
+    case Cause::kBackendMissing:
+    case Cause::kBackendError:
+    case Cause::kBackendTimeout:
+    case Cause::kHotplugSilent:
+    case Cause::kHotplugTimeout:
+    case Cause::kGuestSilent:
+    case Cause::kGuestShutdown:
+    case Cause::kFrontendError:
+    case Cause::kFrontendStuck:
+    case Cause::kFrontendTimeout:
+    case Cause::kShutdownIgnored:
+      return true;
+    case Cause::kToolstackAborted:
+    case Cause::kDeviceModelFailed:
+      return finding.is_silence;
+    case Cause::kDisconnected:  // Only if a driver closed the device.
+      return std::ranges::any_of(vm.devices, [&](const DeviceRecord& device) {
+        return device.name() == finding.device &&
+               std::ranges::any_of(device.steps, [&](const DeviceStep& step) {
+                 return step.stamp.seq == finding.at.seq &&
+                        (is_closing(step.state.frontend) || is_closing(step.state.backend));
+               });
+      });
+    case Cause::kGuestCrashed:
+    case Cause::kCrashLoop:  // Small guests exit if a node is missing.
+      return !vm.guest_started_at ||
+             std::ranges::any_of(vm.devices, [](const DeviceRecord& device) {
+               return !device.connected_at && !device.is_hotplugged && !device.is_cdrom &&
+                      (device.device_class == "vbd" || device.device_class == "vif");
+             });
+    default:
+      return false;
+  }
+}
+
+void complete_hint(const Lifecycle& vm, Finding& finding) {
+  if (finding.hint.empty()) finding.hint = "Read " + toolstack_log(vm);
+  if (!may_follow_read(vm, finding)) return;
+  // A log or dump usually comes from a daemon that cannot write a packet trace.
+  finding.hint +=
+      vm.has_shutdown_events
+          ? ". The history omits reads; to see them, start a packet trace with 'xenstore-control "
+            "logfile /var/log/xen/store.pcapng' and repeat the failure (see vxenstored-trace(5))"
+          : ". This diagnosis does not cover reads; oxenstored logs them if oxenstored.conf sets "
+            "access-log-read-ops, and C xenstored after 'xenstore-control logfile "
+            "/var/log/xen/trace.log'";
+}
+
 /// A stub domain closes its devices when the guest unplugs the emulated ones.
 bool is_closed_by_frontend(const Finding& finding) {
   return finding.cause == Cause::kDisconnected && finding.is_silence;
@@ -218,7 +270,8 @@ void add_earlier_failures(Diagnosis& diagnosis, std::span<const DeviceAssessment
   for (Device& device : diagnosis.devices) {
     const auto found = failures.find(device.record.name());
     if (found == failures.end()) continue;
-    const Finding& failure = device.earlier_failure.emplace(found->second);
+    Finding& failure = device.earlier_failure.emplace(found->second);
+    complete_hint(vm, failure);
     diagnosis.notes.push_back(fmt::format("{} failed earlier (#{}): {}", failure.device,
                                           failure.at.seq, failure.message));
   }
@@ -302,7 +355,7 @@ void add_notes(Diagnosis& diagnosis) {
       diagnosis.notes.push_back(fmt::format("{}; {} of this kind recorded", finding.message,
                                             plural(entry.first, "refusal")));
   }
-  if (vm.omitted_refusals != 0) {
+  if (vm.omitted_refusals != 0 && diagnosis.verdict() >= Verdict::kUnknown) {
     diagnosis.notes.push_back(
         fmt::format("the history omitted at least {} of this VM or of a domain that serves it",
                     plural(vm.omitted_refusals, "refused request")));
@@ -579,10 +632,8 @@ Diagnosis diagnose(const InstanceHistory& history, std::span<const Finding> stub
       diagnosis.devices.push_back(describe_device(vm, vm.devices[i], devices[i]));
     if (devices[i].finding) diagnosis.findings.push_back(*std::move(devices[i].finding));
   }
+  for (Finding& finding : diagnosis.findings) complete_hint(vm, finding);
   for (const Finding& finding : stub_findings) inherit(diagnosis, finding);
-  for (Finding& finding : diagnosis.findings) {
-    if (finding.hint.empty()) finding.hint = "Read " + toolstack_log(vm);
-  }
   diagnosis.cut_off_domains = add_disabled_rings(history, vm, diagnosis.findings, diagnosis.notes);
   rank_findings(vm, diagnosis.findings);
   find_phase(diagnosis);

@@ -66,7 +66,7 @@ enum class Cause : std::uint8_t {
   kBackendTimeout,     ///< The backend did not respond to the frontend.
   kHotplugError,       ///< The hotplug script reported an error.
   kHotplugSilent,      ///< The hotplug script exited without a report, or was never run.
-  kHotplugTimeout,     ///< The hotplug script hung.
+  kHotplugTimeout,     ///< The hotplug script probably hung.
   kImageMissing,       ///< The hotplug script found no disk.
   kGuestSilent,        ///< The guest is paused, is in its boot loader, or hangs early.
   kGuestCrashed,

@@ -269,8 +269,8 @@ class VmRules {
     if (vm_.awaits_console && std::abs(delay_us - kInitTimeout) < 2 * kTimeoutTolerance) {
       return error_finding(
           Cause::kConsoleMissing, cutoff_.at,
-          fmt::format("xenconsoled did not open the console, and {} gave up after {}", toolstack_,
-                      format_elapsed(delay_us)),
+          fmt::format("xenconsoled never reported the console's tty, and {} gave up after {}",
+                      toolstack_, format_elapsed(delay_us)),
           "Check that xenconsoled is running");
     }
     // A daemon can be told to destroy a VM at any time, so a short delay alone proves nothing.
@@ -332,8 +332,8 @@ class VmRules {
     auto finding = judge(
         wait, "the guest",
         {Cause::kGuestSilent, kBootTime,
-         "its backends are ready, but the guest has not written to Xenstore. It was never "
-         "unpaused, or it hangs early in its boot",
+         "its backends are ready, but the guest has not written to Xenstore. It was probably "
+         "never unpaused, or hangs early in its boot",
          fmt::format("{} {}",
                      is_open() ? "Check whether 'xl list' shows it as paused, then read" : "Read",
                      kConsoleLog),
@@ -608,7 +608,8 @@ std::optional<Finding> judge_request(const Lifecycle& vm, const ControlRequest& 
         {Cause::kShutdownStalled, kShutdownTime,
          fmt::format("the guest acknowledged the {} request, but was still running {} later",
                      request.command, waited),
-         "Look at the guest's console for a service or a program that delays it"});
+         is_suspend ? "Read the guest's console or kernel log"
+                    : "Look at the guest's console for a service or a program that delays it"});
   } else if (denied != vm.refusals.end()) {
     finding = refusal_finding(vm, *denied);
   } else {

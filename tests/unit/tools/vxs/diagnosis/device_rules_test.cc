@@ -31,6 +31,42 @@ TEST(FailedDevice, ScriptNeverReportsWhileGuestRuns) {
   EXPECT_EQ(vm.result(), "failed vif0 hotplug_silent");
 }
 
+TEST(FailedDevice, SilentScriptIsNotBlamedAndHasItsLogsNamed) {
+  Scenario vm;
+  vm.create().add_vif().backend_state("2").after(0.1).destroy();
+  EXPECT_EQ(vm.result(), "failed vif0 hotplug_silent");
+  EXPECT_THAT(vm.text(), AllOf(HasSubstr("vif-bridge never reported on vif0, and xl[7963] gave up"),
+                               HasSubstr("xl's output"), HasSubstr("xen-hotplug.log")));
+
+  Scenario client;
+  client.create().use_driver_domain().add_vif().backend_state("2").frontend_state("4").after(100);
+  EXPECT_THAT(
+      client.text(),
+      AllOf(HasSubstr("in netvm (dom1) never reported"),
+            HasSubstr("xldevd.log, /var/log/xen/xen-hotplug.log and the system log in netvm")));
+}
+
+TEST(FailedDevice, ToolstackIsNamedIfItReportsForTheScript) {
+  Scenario vm;
+  vm.create().add_vif().backend_state("2").by(kXl);
+  vm.write("/local/domain/0/backend/vif/5/0/hotplug-error", "cannot execute");
+  EXPECT_THAT(vm.text(), AllOf(HasSubstr("xl[7963] reported that hotplug script vif-bridge failed"),
+                               HasSubstr("xl's output")));
+}
+
+TEST(FailedDevice, AdviceShowsHowToSeeReadsOnlyIfTheyMayBeTheCause) {
+  Scenario stalled;
+  stalled.create().add_vif().ready_vif().frontend_state("6").after(600);
+  EXPECT_THAT(stalled.text(), HasSubstr("'xenstore-control logfile /var/log/xen/store.pcapng'"));
+  stalled.history.has_shutdown_events = false;
+  EXPECT_THAT(stalled.text(), AllOf(HasSubstr("access-log-read-ops"), Not(HasSubstr("pcapng"))));
+
+  Scenario explained;
+  explained.create().add_vif().backend_state("2").hotplug("error", "no bridge");
+  EXPECT_THAT(explained.text(), Not(HasSubstr("reads")));
+  EXPECT_THAT(Scenario().run().shut_down("crash").text(), Not(HasSubstr("reads")));
+}
+
 TEST(FailedDevice, RunningScriptIsOnlyWait) {
   Scenario vm;
   const Diagnosis diagnosis = vm.create().add_vif().backend_state("2").after(3).diagnose();

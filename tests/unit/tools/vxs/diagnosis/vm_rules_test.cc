@@ -20,7 +20,7 @@ TEST(Advice, NamesTheLogOfXapiOrOfEachPossibleToolstack) {
     Scenario vm;
     vm.toolstack = toolstack;
     vm.create().add_vif().backend_state("2").after(3).frontend_state("4").after(100);
-    EXPECT_THAT(vm.text(), AllOf(HasSubstr(log), Not(HasSubstr("/var/log/xen/"))));
+    EXPECT_THAT(vm.text(), AllOf(HasSubstr(log), Not(HasSubstr("/var/log/xen/xl"))));
   }
 }
 
