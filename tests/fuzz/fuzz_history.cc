@@ -191,7 +191,7 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   ForgedHistory history;
   for (std::string_view input(reinterpret_cast<const char*>(data), size); !input.empty();)
     history.add_section(consume_until(input, '\f'));
-  const auto report = UnpackedReport::create(history.finish());
+  const auto report = unpack_report(history.finish());
   check(report || report.error().kind == vxs::Error::Kind::kDamaged, "only damage may fail");
   if (report) run_queries((*report)->path());
   return 0;

@@ -18,6 +18,7 @@ vxs_library(vxs_report_file
   SOURCES
     report_file/report_file.cc
     report_file/report_pack.cc
+    report_file/temporary_history.cc
   LINK vxs_history)
 
 vxs_library(vxs_tool
@@ -30,6 +31,11 @@ vxs_library(vxs_tool
     output/output.cc
     output/pager.cc
     output/permission.cc
+    conversion/conversion.cc
+    conversion/log_files.cc
+    conversion/mapped_input.cc
+    conversion/new_history.cc
+    conversion/running_daemon.cc
     context/context.cc
     context/daemon_state.cc
     context/ha_member.cc
@@ -78,8 +84,8 @@ vxs_library(vxs_tool
     web/query.cc
     web/server.cc
     web/xen_tables.cc
-  LINK vxs_client_query vxs_history vxs_report_file vxs_transactions vxs_web_assets
-    PkgConfig::libevent_extra)
+  LINK vxs_client_query vxs_history vxs_history_writer vxs_ingest vxs_report_file vxs_transactions
+    vxs_web_assets PkgConfig::libevent_extra)
 
 vxs_library(vxs_diagnosis
   SOURCES
@@ -138,7 +144,6 @@ vxs_library(vxs_commands
     commands/ingest.cc
     commands/log.cc
     commands/ls.cc
-    commands/mapped_input.cc
     commands/metrics.cc
     commands/path.cc
     commands/pin.cc
@@ -162,7 +167,7 @@ vxs_library(vxs_commands
     commands/watches.cc
     commands/web.cc
     commands/why.cc
-  LINK vxs_cli vxs_diagnosis vxs_history_writer vxs_ingest vxs_migration vxs_report)
+  LINK vxs_cli vxs_diagnosis vxs_migration vxs_report)
 
 vxs_executable(vxs SOURCES main.cc LINK vxs_commands)
 set_target_properties(vxs PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tools)

@@ -64,9 +64,7 @@ Result<Repository> Repository::open(const std::string& path, Index index) {
               error),
           "some archives omit empty directories; create " + path + "/refs");
     }
-    return with_hint(
-        io_error(fmt::format("cannot open the history repository {}: {}", path, reason), error),
-        result.env_->exists(path + "/.git/HEAD") ? "use " + path + "/.git" : "");
+    return io_error(fmt::format("cannot open the history repository {}: {}", path, reason), error);
   }
   VXS_TRY(check_git_format(*result.env_, path));
   VXS_TRY(result.refresh());

@@ -34,9 +34,9 @@ void add_global_options(CLI::App& app, GlobalOptions& globals) {
   app.add_option("--config", common.config, "Read this vxenstored configuration file")
       ->type_name("FILE");
   app.add_option("-R,--repository", common.repository,
-                 "Read this history repository, such as a clone, or a report file (default: "
-                 "$VXS_REPOSITORY, or the daemon's)")
-      ->type_name("DIR");
+                 "Read this history, report, log or dump (default: $VXS_REPOSITORY, or the "
+                 "daemon's history)")
+      ->type_name("PATH");
   app.add_option("--host", common.host, "Read the history of this host of the pool, alive or dead")
       ->type_name("NAME")
       ->check([](const std::string& name) -> std::string {

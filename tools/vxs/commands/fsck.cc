@@ -202,7 +202,9 @@ Command fsck_command() {
   command.add("--journal-dir", &options.journal_dir, "Check this journal (default: the daemon's)")
       .takes("DIR");
   command.add("--repair", &options.repair, "Make the daemon set the damaged epochs aside");
-  command.needs = [&options] { return options.repair ? kModifiesWithHistory : kReadsHistory; };
+  command.needs = [&options] {
+    return options.repair ? kModifiesWithHistory : kReadsOnlyRealHistory;
+  };
   command.examples = {"vxs fsck", "vxs fsck -R /backup/history.git"};
   return command;
 }

@@ -132,7 +132,7 @@ int run(Context& context, const GitOptions& options) {
   if (arguments.empty()) return report(context, invalid("missing Git command"));
   CommonOptions common = context.common;
   if (options.names_repository()) common.repository = std::exchange(arguments.back(), ".");
-  Source source(common, kReadsHistory);
+  Source source(common, kReadsOnlyRealHistory);
   const auto repository =
       open_history({common, context.out, options.names_repository() ? source : context.source});
   if (!repository) return report(context, repository.error());

@@ -2,28 +2,20 @@
 #include "tools/vxs/ingest/ingest.hh"
 
 #include <fmt/format.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#include <cerrno>
 #include <chrono>
-#include <ctime>
 #include <filesystem>
 #include <iostream>
-#include <memory>
 
-#include "daemon/config/config.hh"
-#include "daemon/config/file.hh"
-#include "daemon/config/options.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
 #include "store/base/time_text.hh"
-#include "store/base/version.hh"
-#include "store/history/writer/history_writer.hh"
 #include "store/migration/import_state.hh"
 #include "tools/vxs/commands/commands.hh"
-#include "tools/vxs/commands/mapped_input.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/conversion/mapped_input.hh"
+#include "tools/vxs/conversion/new_history.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -37,117 +29,12 @@ struct IngestArguments {
   std::string output, root;
 };
 
-/// Writes a new repository, and removes it again unless finish() succeeds.
-class NewHistory final : public ingest::HistorySink {
- public:
-  /// With `may_number`, an existing "a.git" is avoided by using "a-2.git", and so on.
-  NewHistory(std::string path, bool may_number, std::vector<std::string> redaction_rules)
-      : path_(std::move(path)),
-        may_number_(may_number),
-        redaction_rules_(std::move(redaction_rules)) {}
-  NewHistory(const NewHistory&) = delete;
-  NewHistory& operator=(const NewHistory&) = delete;
-  ~NewHistory() override {
-    writer_.reset();
-    std::error_code ignored;
-    if (is_unfinished_) std::filesystem::remove_all(path_, ignored);
-  }
-
-  [[nodiscard]] const std::string& path() const noexcept { return path_; }
-
-  Result<void> open(const ingest::Snapshot& snapshot) override {
-    VXS_TRY(create_directory());
-    is_unfinished_ = true;
-    // Every change gets its own commit, however fast a guest wrote.
-    const store::HistoryOptions options{
-        .repository = path_,
-        .host = "unknown",
-        .boot_id = snapshot.boot_id,
-        .version = std::string(version()),
-        .sync = false,
-        .squash_rate = 0,
-        .guest_burst_bytes = 0,
-        .redact = redaction_rules_,
-        .record_watches = store::parse_history_source(snapshot.boot_id).has_times()};
-    writer_ = VXS_TRY(store::open_history_writer(*env_, options));
-    const store::SystemState no_watches;
-    return writer_->add_snapshot(snapshot.tree, 1, snapshot.time_us, 0, 0, 0, snapshot.reason,
-                                 snapshot.domains,
-                                 {.state = snapshot.has_all_watches ? &no_watches : nullptr});
-  }
-
-  Result<void> add_gap(Seq seq, std::int64_t time_us, std::string_view reason) override {
-    VXS_TRY(writer_->add_gap(seq, time_us, reason));
-    return publish_if_full();
-  }
-
-  Result<void> add(const store::Record& record) override {
-    VXS_TRY(writer_->add(record));
-    return publish_if_full();
-  }
-
-  Result<void> add_reset(const store::StartRecord& start) override {
-    VXS_TRY(writer_->add_reset(start, start.seq));
-    return publish_if_full();
-  }
-
-  Result<void> finish() {
-    VXS_TRY(writer_->publish());
-    for (bool has_work = true; has_work;) has_work = VXS_TRY(writer_->maintain());
-    VXS_TRY(writer_->remove_superseded_packs());
-    is_unfinished_ = false;
-    return {};
-  }
-
- private:
-  Result<void> create_directory() {
-    const std::string stem = std::filesystem::path(path_).stem();
-    for (unsigned number = 2; ::mkdir(path_.c_str(), 0700) != 0; ++number) {
-      if (errno != EEXIST) return os_error("cannot create", path_, errno);
-      if (!may_number_) {
-        return rejected("cannot create " + path_ + ": it already exists",
-                        "remove it or choose another --output");
-      }
-      path_ = fmt::format("{}-{}.git", stem, number);
-    }
-    return {};
-  }
-
-  Result<void> publish_if_full() {
-    return writer_->pack_is_full() ? writer_->publish() : Result<void>();
-  }
-
-  std::string path_;
-  bool may_number_;
-  std::vector<std::string> redaction_rules_;
-  bool is_unfinished_ = false;
-  std::unique_ptr<Env> env_ = make_posix_env();
-  std::unique_ptr<store::HistoryWriter> writer_;
-};
-
-/// Unlike a query, this rejects invalid files, because a skipped rule would expose secrets.
-Result<std::vector<std::string>> configured_redaction_rules(const CommonOptions& common) {
-  const auto environment = config::process_environment();
-  const auto file = common.config.empty() ? std::nullopt : std::optional(common.config);
-  const auto files = VXS_TRY(config::read_selected_files(file, environment));
-  const auto config = VXS_TRY(config::resolve([](config::Config&) {}, files, environment));
-  return config.redaction_rules();
-}
-
 /// Returns "xenstored-access.git" for "/var/log/xenstored-access.log.2.gz".
 std::string default_output(const std::string& file) {
   const std::string name = std::filesystem::path(file).filename();
   const std::string stem = name.substr(0, name.find('.'));
   const bool is_useful = !stem.empty() && !stem.starts_with('-') && !file.starts_with("/dev/");
   return (is_useful ? stem : "xenstore") + ".git";
-}
-
-std::int64_t local_seconds_to_utc(std::int64_t local) {
-  const std::time_t seconds = local;
-  std::tm fields{};
-  if (::gmtime_r(&seconds, &fields) == nullptr) return local;
-  fields.tm_isdst = -1;
-  return std::mktime(&fields);
 }
 
 /// Reports each further tenth of the input on stderr, once a second has passed.
@@ -243,19 +130,14 @@ void print_ingested(Output& out, const std::string& path, const ingest::IngestRe
 }
 
 int run(Context& context, const IngestArguments& arguments) {
-  ingest::IngestOptions options{.now_us = std::int64_t{std::time(nullptr)} * kSecondUs,
-                                .local_to_utc = local_seconds_to_utc};
+  ingest::IngestOptions options = local_ingest_options();
   if (!arguments.root.empty()) {
     const auto root = canonical_path(arguments.root);
     if (!root) return report(context, root.error());
     options.root = *root;
   }
-  auto rules = configured_redaction_rules(context.common);
-  if (!rules) {
-    return report(context,
-                  rejected("cannot read the redaction rules: " + rules.error().message,
-                           "correct the configuration, or select another file with --config"));
-  }
+  auto rules = read_redaction_rules(context.common.config);
+  if (!rules) return report(context, rules.error());
   std::vector<MappedInput> files;
   std::vector<ingest::Input> inputs;
   std::uint64_t total_bytes = 0;
@@ -305,8 +187,9 @@ Command ingest_command() {
       "ingest",
       "Create a history from a xenstore-ls dump or another daemon's log\n\n"
       "Reads the output of xenstore-ls, an oxenstored access log or a C xenstored trace log, and "
-      "writes a new history for the other commands to query with -R. Needs neither root "
-      "nor a daemon. Applies the redaction rules of the configuration. To create a store from a "
+      "writes a history that you can keep. For a single query, pass the file to -R instead. Needs "
+      "neither root nor a daemon. Applies the redaction rules of the configuration. To create a "
+      "store from a "
       "migration stream, use 'vxs import' instead.");
   IngestArguments& arguments = command.runs<IngestArguments>(run);
   command

@@ -49,6 +49,11 @@ int run(Context& context, const LogOptions& raw_options) {
     return report(context, invalid("--graph cannot be combined with --follow, except with --json"));
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
+  if (raw_options.style.follow && !context.source.conversion_note().empty() &&
+      !context.source.inherits_conversion()) {
+    return report(context, rejected("cannot use --follow: this source is read only once",
+                                    "to see which nodes change, run 'xenstore-watch /'"));
+  }
   LogOptions options = raw_options;
   if (const auto count = take_count_operand(options.selection.operands))
     options.style.limit = *count;

@@ -134,7 +134,7 @@ Command pin_list_command() {
   command.action = list_pins;
   command.alias = "ls";
   command.use_pager();
-  command.declare(kReadsHistory);
+  command.declare(kReadsOnlyRealHistory);
   command.examples = {"vxs pin list"};
   return command;
 }
@@ -160,7 +160,7 @@ Command pin_command() {
   command.action = list_pins;
   command.subcommands = {pin_add_command(), pin_list_command(), pin_rm_command()};
   command.use_pager();
-  command.declare(kReadsHistory);
+  command.declare(kReadsOnlyRealHistory);
   command.examples = {"vxs pin add before-upgrade", "vxs diff before-upgrade HEAD",
                       "vxs pin rm before-upgrade"};
   return command;

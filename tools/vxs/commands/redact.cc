@@ -333,7 +333,7 @@ Command redact_command() {
   command.add("--yes", &options.yes, "Delete the affected epochs without asking")
       .excludes("--dry-run");
   command.supports_json = false;
-  command.needs = [&options] { return options.dry_run ? kReadsHistory : kRedactsHistory; };
+  command.needs = [&options] { return options.dry_run ? kReadsOnlyRealHistory : kRedactsHistory; };
   command.examples = {"vxs redact --dry-run", "vxs redact '/local/domain/*/data/licence'"};
   return command;
 }

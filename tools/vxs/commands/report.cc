@@ -237,7 +237,7 @@ class ReportWriter {
 
   /// The commands read only the filtered history, so they cannot reveal anything else.
   Result<std::string> summarise_history() {
-    const auto unpacked = UnpackedReport::create(filtered_.history);
+    const auto unpacked = unpack_report(filtered_.history);
     if (!unpacked && unpacked.error().kind == Error::Kind::kDamaged) return report_too_large();
     if (!unpacked) return with_context("cannot write the report", unpacked.error());
     CommonOptions common;

@@ -635,7 +635,9 @@ Command restore_command() {
       .excludes("--apply");
   command.add("--force", &options.force,
               "Restore refused nodes too, and accept another host's history");
-  command.needs = [&options] { return options.apply ? kModifiesWithHistory : kReadsHistory; };
+  command.needs = [&options] {
+    return options.apply ? kModifiesWithHistory : kReadsOnlyRealHistory;
+  };
   command.examples = {"vxs restore /tool/backup --at 5m",
                       "vxs restore /tool/backup --at 1234 --apply"};
   return command;

@@ -412,7 +412,8 @@ Json problems_json(const std::vector<Problem>& problems) {
 }
 
 int run(Context& context, const StatusOptions& options) {
-  if (options.history || context.common.names_other_history()) {
+  if (options.history || context.common.names_other_history() ||
+      context.source.inherits_conversion()) {
     const auto printed =
         options.history ? print_history_status(context) : print_repository_status(context, options);
     return printed ? kExitOk : report(context, printed.error());
@@ -471,7 +472,7 @@ Command status_command() {
            "Show the history's reach, size, growth, limits, holes and pinned periods")
       .excludes("--all");
   command.uses_pager = [&options] { return options.all; };
-  command.declare(kReadsHistory);
+  command.needs = [&options] { return options.history ? kReadsOnlyRealHistory : kReadsHistory; };
   command.examples = {"vxs status", "vxs status --history", "vxs status --all --json"};
   return command;
 }

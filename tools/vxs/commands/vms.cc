@@ -122,7 +122,7 @@ class VmLister {
     if (options_.orphans && source.is_partial) {
       return not_found(
           "cannot identify orphaned nodes: partial input does not show which domains exist",
-          "ingest the complete output of 'xenstore-ls -fp'");
+          "use -R with the complete output of 'xenstore-ls -fp'");
     }
     if (options_.orphans && options_.vm.empty()) return not_found("no orphaned nodes");
     return no_results(repository_, searched,

@@ -76,6 +76,8 @@ using WatchStarts = std::map<std::pair<ConnectionId, std::string>, std::string>;
 
 /// Returns the FROM column of the current watches, by connection and path.
 Result<WatchStarts> read_watch_starts(Context& context) {
+  if (const auto& daemon = context.source.daemon(); daemon && !daemon->history_repository)
+    return WatchStarts();
   const auto repository = VXS_TRY(open_history(context));
   const auto head = VXS_TRY(repository.main_head());
   const auto events = VXS_TRY(reader::read_watches_at(repository, head, {}));
@@ -321,7 +323,7 @@ Result<void> list_recorded_watches(Context& context, const WatchesOptions& optio
 
 int run(Context& context, const WatchesOptions& options) {
   if (!options.path.empty() && options.author.empty() && options.revision.empty() && !options.all &&
-      !context.common.names_other_history()) {
+      !context.common.names_other_history() && !context.source.is_stock_daemon()) {
     return list_live_watches(context, options);
   }
   const auto result = list_recorded_watches(context, options);

@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 #include <cstdlib>
-#include <filesystem>
 #include <string>
 #include <vector>
 
@@ -57,24 +56,39 @@ std::vector<std::string> subprocess_args(CommonOptions common) {
 }
 
 /// A saved history is usually read on a workstation, which has a browser but no daemon and
-/// therefore no runtime directory. A private daemon usually runs on a workstation too.
-std::string default_listen_address(const CommonOptions& common, const Location& location) {
-  const bool is_host =
-      !common.names_other_history() && location.runtime_dir == config::kHostRuntimeDirectory;
+/// therefore no runtime directory. A private daemon usually runs on a workstation too. A host with
+/// a stock daemon has no runtime directory either.
+std::string default_listen_address(const Context& context, const Location& location) {
+  const bool is_host = !context.common.names_other_history() && !context.source.is_temporary() &&
+                       location.runtime_dir == config::kHostRuntimeDirectory;
   return is_host ? location.runtime_dir + "/web.socket" : "127.0.0.1:0";
 }
 
-bool can_select_hosts(const CommonOptions& common, const Location& location) {
+bool can_select_hosts(const Context& context, const Location& location) {
+  const CommonOptions& common = context.common;
+  if (context.source.is_temporary()) return false;
   return !common.host.empty() ||
          (location.is_in_pool && !common.names_history() && !read_ha_member(location.socket));
 }
 
 /// Returns the part of the URL that tells the page which kind of history it shows.
-std::string source_parameter(const CommonOptions& common, const Location& location) {
-  if (can_select_hosts(common, location)) return "&member=" + location.host_name;
-  if (common.repository.empty()) return "";
-  std::error_code ignored;
-  return std::filesystem::is_regular_file(common.repository, ignored) ? "&copy=report" : "&copy=1";
+std::string source_parameter(const Context& context, const Location& location) {
+  if (can_select_hosts(context, location)) return "&member=" + location.host_name;
+  if (!context.source.conversion_note().empty()) return "&copy=once";
+  if (context.source.is_temporary()) return "&copy=report";
+  return context.common.repository.empty() ? "" : "&copy=1";
+}
+
+/// Lets the queries use this process's temporary history, and prevents them from making their own.
+void export_temporary_history(const Source& source, const Location& location) {
+  ::setenv(kTemporaryHistoryVariable, source.is_temporary() ? location.history_dir.c_str() : "", 1);
+  std::string note = source.conversion_note();
+  if (!note.empty()) {
+    const std::string once = "the source was read once; restart vxs web to see later changes";
+    print_error("note: " + once);
+    note += "; " + once;
+  }
+  ::setenv(kConversionNoteVariable, note.c_str(), 1);
 }
 
 void print_instructions(Context& context, const Location& location, const web::Listener& listener,
@@ -82,7 +96,7 @@ void print_instructions(Context& context, const Location& location, const web::L
   const int port = listener.port == 0 ? kDefaultTunnelPort : listener.port;
   // The token goes in the URL fragment, which browsers do not send to the server.
   const std::string url = fmt::format("http://localhost:{}/#host={}{}&token={}", port, host,
-                                      source_parameter(context.common, location), token);
+                                      source_parameter(context, location), token);
   const passwd* const user = ::getpwuid(::geteuid());
   const std::string ssh =
       fmt::format("ssh -CN -L {}:{} {}@{}", port,
@@ -110,9 +124,9 @@ int run(Context& context, const WebOptions& options) {
   if (!host) return report(context, host.error());
   // A query that is still connecting to a hung daemon has changed this variable (open_store.cc).
   ::setenv("XENSTORED_PATH", location->socket.c_str(), 1);
-  ::setenv(kUnpackedReportVariable, location->history_dir.c_str(), 1);
+  export_temporary_history(context.source, *location);
   const std::string listen_address =
-      options.listen.empty() ? default_listen_address(context.common, *location) : options.listen;
+      options.listen.empty() ? default_listen_address(context, *location) : options.listen;
   auto listener = web::listen_on(listen_address);
   if (!listener) return report(context, listener.error());
   const std::string token = web::make_token();
@@ -120,7 +134,7 @@ int run(Context& context, const WebOptions& options) {
   constexpr int kNiceIncrement = 10;
   (void)!::nice(kNiceIncrement);
   web::Server server(std::move(listener->socket), token, subprocess_args(context.common),
-                     can_select_hosts(context.common, *location) ? *host : "");
+                     can_select_hosts(context, *location) ? *host : "");
   print_instructions(context, *location, *listener, *host, token);
   server.run();
   if (!listener->path.empty()) ::unlink(listener->path.c_str());
@@ -140,9 +154,8 @@ Command web_command() {
   command
       .add("--listen", &options.listen,
            "Listen on this port of 127.0.0.1 (0: any free port) or on this Unix socket "
-           "(default: web.socket in /run/vxenstored; with --repository, --host or a private "
-           "daemon, any "
-           "free port)")
+           "(default: web.socket in /run/vxenstored; with --repository, --host, a private daemon "
+           "or no history, any free port)")
       .takes("PORT|SOCKET")
       .normalised_by(web::with_loopback_host);
   command.declare(kReadsHistory);

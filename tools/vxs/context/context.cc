@@ -16,6 +16,7 @@
 #include "store/xen/paths.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/ha_member.hh"
+#include "tools/vxs/conversion/running_daemon.hh"
 #include "tools/vxs/output/json.hh"
 #include "tools/vxs/output/missing_json.hh"
 #include "tools/vxs/output/permission.hh"
@@ -27,6 +28,23 @@ void note_history_end(std::int64_t end_us) {
   print_error(fmt::format(
       "note: the history ends at {}, the last recorded moment; later changes are unknown",
       reader::format_local_time(end_us)));
+}
+
+/// After a rollback, the history is intact but does not show the present.
+void note_stock_daemon(const reader::Repository& repository, const std::string& socket) {
+  const auto end_us = repository.main_head()
+                          .and_then([&](const store::ObjectId& id) {
+                            return reader::read_commit_head(repository, id);
+                          })
+                          .and_then([&](const reader::CommitHead& head) {
+                            return reader::time_reached(repository, head);
+                          });
+  const auto log = find_current_access_log(socket);
+  print_error(
+      fmt::format("note: the history ends{}, and another daemon is serving; to see the present, "
+                  "run 'vxs -R {} why'",
+                  end_us ? " at " + reader::format_local_time(*end_us) : "",
+                  shell_word(log && *log ? **log : socket)));
 }
 
 void note_ambiguous_time(const Context& context, const reader::TimePosition& position) {
@@ -90,8 +108,7 @@ std::string describe_report(const reader::Repository& repository) {
 Result<reader::Repository> open_repository(const std::string& path,
                                            reader::Repository::Index index) {
   constexpr const char* kHint =
-      "select a history with 'vxs --repository DIR COMMAND', or create one from a log or "
-      "dump with 'vxs ingest FILE'";
+      "select a history, a report, a log or a dump with 'vxs --repository PATH COMMAND'";
   auto repository = reader::Repository::open(path, index);
   if (repository) {
     if (!is_foreign_repository(*repository)) return repository;
@@ -112,6 +129,8 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   const auto member =
       context.common.names_other_history() ? std::nullopt : read_ha_member(location.socket);
   bool is_saved = false, is_synced = false;
+  const bool is_rolled_back = !member && !context.common.names_history() &&
+                              !context.source.is_temporary() && context.source.is_stock_daemon();
   if (member && !member->is_serving() && store::read_copy_record(location.history_dir)) {
     const auto copy = HistoryCopy::read(
         config::runtime_directory(std::filesystem::path(location.socket).parent_path()),
@@ -124,11 +143,12 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
         "({}){}",
         describe_ha_member(*member),
         member->has_leader() ? "; run this command on " + member->leader.value_or("") : ""));
-  } else if (const auto result = context.source.sync(location); !result) {
-    print_warning("recent changes may be missing", result.error());
-  } else {
-    is_synced = *result;
-    is_saved = !*result && (!location.is_own_history || !context.common.state_dir.empty());
+  } else if (!is_rolled_back) {
+    const auto result = context.source.sync(location);
+    if (!result) print_warning("recent changes may be missing", result.error());
+    is_synced = result && *result;
+    is_saved =
+        result && !*result && (!location.is_own_history || !context.common.state_dir.empty());
   }
   // libgit2's SHA-1 is too slow for a walk over 100,000 commits. See Repository::object().
   git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0);
@@ -148,7 +168,11 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   auto repository =
       open_repository(location.history_dir, is_trusted ? Index::kTrusted : Index::kIgnored);
   if (repository && is_saved && !is_copy) repository->mark_as_saved();
-  if (repository && !is_synced && !is_copy) repository->set_end_reporter(note_history_end);
+  if (repository && is_rolled_back) {
+    note_stock_daemon(*repository, location.socket);
+  } else if (repository && !is_synced && !is_copy) {
+    repository->set_end_reporter(note_history_end);
+  }
   if (is_current != nullptr) *is_current = is_synced;
   if (!repository) return repository;
   if (const std::string limits = is_synced ? "" : describe_report(*repository); !limits.empty())

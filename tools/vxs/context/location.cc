@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdlib>
 #include <deque>
 #include <filesystem>
@@ -23,10 +24,12 @@
 #include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
+#include "store/base/shell_text.hh"
 #include "store/base/text.hh"
 #include "store/history/format/expiry.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/history_sync.hh"
+#include "tools/vxs/conversion/running_daemon.hh"
 #include "tools/vxs/output/errors.hh"
 #include "tools/vxs/output/permission.hh"
 #include "tools/vxs/report_file/report_file.hh"
@@ -130,12 +133,30 @@ Result<void> check_plain_files(const std::string& repository) {
   return {};
 }
 
+/// A history that is unreadable or damaged is not absent, and neither is a dangling link.
+bool is_absent_history(const std::string& directory) {
+  namespace fs = std::filesystem;
+  std::error_code error;
+  const fs::file_type type = fs::symlink_status(directory, error).type();
+  return error.value() == ENOENT ||
+         (type == fs::file_type::directory && fs::is_empty(directory, error));
+}
+
 }  // namespace
 
 Source::Source(const CommonOptions& common, const Needs& needs)
     : Source(common, needs.modifies ? InvalidFiles::kReject : InvalidFiles::kWarn,
              needs.subject == Subject::kHistory && !needs.modifies ? kSyncTimeout
-                                                                   : client::kReplyTimeout) {}
+                                                                   : client::kReplyTimeout) {
+  const char* const directory = std::getenv(kTemporaryHistoryVariable);
+  const char* const note = std::getenv(kConversionNoteVariable);
+  converts_ = needs.converts && directory == nullptr;
+  if (directory == nullptr || *directory == '\0' || needs.subject != Subject::kHistory ||
+      needs.modifies)
+    return;
+  temporary_ = Conversion{.repository = directory, .note = note == nullptr ? "" : note};
+  inherits_conversion_ = !conversion_note().empty();
+}
 
 Result<void> Source::read_files() {
   if (config_ && *config_ == nullptr) {
@@ -153,6 +174,10 @@ const Result<client::Status>& Source::daemon() {
     return daemon_.emplace(refuse_host(common_, "this command needs the running daemon"));
   return daemon_.emplace(read_files().and_then(
       [this] { return query_local_daemon((*config_)->socket_path, timeout_, publish_); }));
+}
+
+bool Source::is_stock_daemon() {
+  return !daemon() && client::is_stock_daemon_error(daemon().error());
 }
 
 Result<Location> Source::location(StateDirAccess access) {
@@ -180,23 +205,82 @@ Result<void> Source::request_copy() {
   return {};
 }
 
-Result<std::string> Source::selected_repository() {
-  if (!report_dir_.empty()) return report_dir_;
+void Source::use_unpacked_report(std::string directory) {
+  if (!directory.empty()) use_temporary(Conversion{.repository = std::move(directory)});
+}
+
+std::string Source::conversion_note() const { return is_temporary() ? (*temporary_)->note : ""; }
+
+void Source::use_temporary(Result<Conversion> temporary) {
+  temporary_ = std::move(temporary);
+  if (const std::string note = conversion_note(); !note.empty()) print_error("note: " + note);
+}
+
+Result<Conversion> Source::open_file_source() const {
+  const std::string& path = common_.repository;
   std::error_code ignored;
-  if (!std::filesystem::is_regular_file(common_.repository, ignored)) return common_.repository;
-  if (const char* const directory = std::getenv(kUnpackedReportVariable)) return directory;
-  auto unpacked = read_report_file(common_.repository).and_then(UnpackedReport::create);
-  if (!unpacked)
-    return with_context("cannot open the history repository " + common_.repository,
-                        unpacked.error());
-  report_ = *std::move(unpacked);
-  return report_dir_ = report_->path();
+  const bool is_regular = path != "-" && std::filesystem::is_regular_file(path, ignored);
+  if (is_regular && may_be_report_file(path)) {
+    auto unpacked = read_report_file(path).and_then(unpack_report);
+    if (!unpacked)
+      return with_context("cannot open the history repository " + path, unpacked.error());
+    std::string repository = (*unpacked)->path();
+    return Conversion{.directory = *std::move(unpacked), .repository = std::move(repository)};
+  }
+  const bool is_daemon = is_daemon_address(path);
+  if (!is_regular && !is_daemon && path != "-" && !std::filesystem::is_fifo(path, ignored))
+    return io_error("cannot open the history repository " + path + ": it is a device");
+  if (!converts_) {
+    return io_error("cannot open the history repository " + path +
+                    ": this command needs a recorded history, and does not read a log or dump");
+  }
+  return is_daemon ? convert_present_tree(path, "", common_.config)
+                   : convert_file(path, common_.config);
+}
+
+Result<std::string> Source::selected_repository() {
+  const std::string& path = common_.repository;
+  if (!temporary_ && is_file_source(path)) use_temporary(open_file_source());
+  if (temporary_) return temporary_->map([](const Conversion& made) { return made.repository; });
+  std::error_code ignored;
+  return std::filesystem::exists(path + "/.git/HEAD", ignored) ? path + "/.git" : path;
+}
+
+void Source::replace_absent_history(const std::string& history_dir, const std::string& socket) {
+  if (!is_absent_history(history_dir) || read_ha_member(socket)) return;
+  if (is_stock_daemon()) return use_temporary(convert_stock_daemon(socket, common_.config));
+  const auto& status = daemon();
+  if (status) {
+    if (status->history_repository.value_or("").empty())
+      use_temporary(convert_present_tree(socket, "the history is disabled", common_.config));
+    return;
+  }
+  const Error& error = status.error();
+  // Only the user can tell whether a log belongs to a daemon that does not reply.
+  const auto log = find_access_log();
+  if (!log && !is_permission_error(error) && !client::is_unresponsive_error(error)) return;
+  use_temporary(with_hint(
+      io_error(fmt::format("cannot read the daemon, and there is no history in {}: {}", history_dir,
+                           error.message),
+               error.code),
+      log ? fmt::format("if the daemon is oxenstored, run 'vxs -R {} why'", *log) : error.hint));
 }
 
 Result<Location> Source::locate(StateDirAccess access, const Result<client::Status>* reply) {
   VXS_TRY(read_files());
   config::Config config = **config_;
-  if (!common_.names_source()) VXS_TRY(check_daemon_is_local(config.socket_path));
+  const bool may_convert =
+      converts_ && reply != nullptr && !common_.names_source() && !common_.names_own_host;
+  if (!common_.names_source() && !temporary_) {
+    const auto is_local = check_daemon_is_local(config.socket_path);
+    if (!is_local && !may_convert) return tl::unexpected(is_local.error());
+    if (!is_local) {
+      auto tree =
+          convert_present_tree(kXenbusDevice, "Xenstore runs in another domain", common_.config);
+      if (!tree) tree = tl::unexpected(is_local.error());
+      use_temporary(std::move(tree));
+    }
+  }
   std::error_code ignored;
   std::optional<std::string> reported_history;
   if (reply != nullptr && *reply) {
@@ -228,7 +312,8 @@ Result<Location> Source::locate(StateDirAccess access, const Result<client::Stat
   Location found;
   found.state_dir = config.state_dir;
   found.history_dir = own_history;
-  if (!common_.repository.empty()) found.history_dir = VXS_TRY(selected_repository());
+  if (may_convert && !temporary_) replace_absent_history(own_history, config.socket_path);
+  if (!common_.repository.empty() || temporary_) found.history_dir = VXS_TRY(selected_repository());
   found.history_max_age = config.history_max_age;
   found.journal_dir = config.journal_dir;
   found.runtime_dir = config.runtime_dir();
@@ -266,7 +351,7 @@ Result<Location> Source::locate(StateDirAccess access, const Result<client::Stat
 }
 
 Result<bool> Source::sync(const Location& location) {
-  if (copy_) return false;
+  if (copy_ || temporary_) return false;
   const std::string& repository = location.history_dir;
   std::string socket = find_daemon_socket(repository);
   const bool is_default = !common_.names_history();
@@ -278,7 +363,9 @@ Result<bool> Source::sync(const Location& location) {
       // A later call needs a new status, which includes the changes made in the meantime.
       if (!std::exchange(has_synced_, true)) return sync_history(repository, socket, *status);
     } else if (is_default && status) {
-      return io_error("the running daemon is not recording a history");
+      return with_hint(
+          io_error("the running daemon is not recording a history"),
+          fmt::format("for the present tree, use '-R {}'", shell_word(location.socket)));
     } else if (is_default && client::is_unresponsive_error(status.error())) {
       Error error = status.error();
       if (socket.empty()) error.message += ", and may write another history than " + repository;

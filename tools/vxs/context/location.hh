@@ -1,5 +1,5 @@
 // Chooses the source of a command's data: the user's option, then the running daemon, then the
-// configuration files.
+// configuration files. On a host without a history, a query gets a temporary one (conversion/).
 #pragma once
 
 #include <chrono>
@@ -13,6 +13,7 @@
 #include "store/base/result.hh"
 #include "tools/vxs/context/history_copy.hh"
 #include "tools/vxs/context/source_options.hh"
+#include "tools/vxs/conversion/conversion.hh"
 
 namespace vxs::config {
 struct Config;
@@ -20,10 +21,11 @@ struct Config;
 
 namespace vxs::tools {
 
-class UnpackedReport;
-
-/// Names the directory in which `vxs web` has unpacked the report for its queries.
-inline constexpr const char* kUnpackedReportVariable = "VXS_UNPACKED_REPORT";
+/// `vxs web` passes its temporary history to its queries in this variable. If the variable is
+/// empty, as it is for shell completion, nothing is converted.
+inline constexpr const char* kTemporaryHistoryVariable = "VXS_TEMPORARY_HISTORY";
+/// Accompanies that variable if the history is a conversion, and holds its note.
+inline constexpr const char* kConversionNoteVariable = "VXS_CONVERSION_NOTE";
 
 /// The daemon's paths and the settings that vxs needs from its configuration.
 struct Location {
@@ -69,7 +71,8 @@ class Source {
   [[nodiscard]] Result<void> read_files();
   [[nodiscard]] bool has_rejected_files() const { return !config_; }
 
-  /// Returns the paths that are in use. Also fails if the daemon runs in another domain.
+  /// Returns the paths that are in use. Also fails if the daemon runs in another domain. If the
+  /// command accepts a conversion and needs one, the first call makes it and prints its note.
   [[nodiscard]] Result<Location> location(StateDirAccess access = StateDirAccess::kAllow);
   /// Like location(), but does not query the daemon. Use it if only the socket is needed, or for
   /// the paths of the daemon's next start.
@@ -77,13 +80,22 @@ class Source {
       StateDirAccess access = StateDirAccess::kAvoid);
   /// Returns the status of this host's daemon, which need not write the selected history.
   [[nodiscard]] const Result<client::Status>& daemon();
+  /// Whether this host's daemon is C xenstored or oxenstored.
+  [[nodiscard]] bool is_stock_daemon();
 
   /// Finds the daemon that writes the history at `location`, and calls sync_history(). Returns
   /// false if there is no such daemon.
   [[nodiscard]] Result<bool> sync(const Location& location);
 
   /// Reads `directory` instead of the file that --repository names.
-  void use_unpacked_report(std::string directory) { report_dir_ = std::move(directory); }
+  void use_unpacked_report(std::string directory);
+
+  /// Returns the note of the conversion, or "" if there has been none so far.
+  [[nodiscard]] std::string conversion_note() const;
+  /// Whether location() has returned a history that exists only while vxs runs.
+  [[nodiscard]] bool is_temporary() const { return temporary_ && temporary_->has_value(); }
+  /// Whether `vxs web` has made the conversion for this process.
+  [[nodiscard]] bool inherits_conversion() const { return inherits_conversion_; }
 
   /// Updates or fetches the copy that --host selects. Errors: kInvalid, kIo.
   [[nodiscard]] Result<void> request_copy();
@@ -92,8 +104,12 @@ class Source {
   [[nodiscard]] const std::optional<HistoryCopy>& copy() const { return copy_; }
 
  private:
-  /// Returns the directory for --repository. A report stays unpacked as long as this object lives.
+  /// Returns the directory for --repository.
   Result<std::string> selected_repository();
+  Result<Conversion> open_file_source() const;
+  /// Makes a conversion if this host has no history at `history_dir`.
+  void replace_absent_history(const std::string& history_dir, const std::string& socket);
+  void use_temporary(Result<Conversion> temporary);
   Result<Location> locate(StateDirAccess access, const Result<client::Status>* reply);
 
   const CommonOptions& common_;
@@ -102,8 +118,8 @@ class Source {
   client::Publish publish_;
   Result<std::shared_ptr<const config::Config>> config_;  ///< Null until the files are read.
   std::optional<Result<client::Status>> daemon_;
-  std::shared_ptr<const UnpackedReport> report_;
-  std::string report_dir_;
+  bool converts_ = false, inherits_conversion_ = false;
+  std::optional<Result<Conversion>> temporary_;  ///< A report is a conversion without a note.
   std::optional<HistoryCopy> copy_;
   bool has_synced_ = false;
 };

@@ -10,6 +10,13 @@ tl::unexpected<Error> refuse_host(const CommonOptions& common, const std::string
                  "run it on " + common.host.substr(0, common.host.find('~')) + ", without --host");
 }
 
+bool is_file_source(const std::string& repository) {
+  std::error_code ignored;
+  const auto status = std::filesystem::status(repository, ignored);
+  return repository == "-" ||
+         (std::filesystem::exists(status) && !std::filesystem::is_directory(status));
+}
+
 Result<void> accept_source_options(CommonOptions& common, const Needs& needs) {
   const char* const variable = std::getenv(kRepositoryVariable);
   common.is_variable_set = variable != nullptr && *variable != '\0';
@@ -39,9 +46,8 @@ Result<void> accept_source_options(CommonOptions& common, const Needs& needs) {
   }
   if (!common.repository.empty() && needs.subject != Subject::kHistory)
     return invalid("cannot use --repository: " + reason);
-  std::error_code ignored;
-  if (needs.modifies && std::filesystem::is_regular_file(common.repository, ignored))
-    return rejected("cannot use a report or an archive: this command makes changes");
+  if (needs.modifies && is_file_source(common.repository))
+    return rejected("cannot use a report, a log or a dump: this command makes changes");
   if (!common.is_variable_set || common.names_history() || common.names_own_host ||
       needs.subject == Subject::kOperands)
     return {};
@@ -63,7 +69,7 @@ std::vector<std::string> source_arguments(const CommonOptions& common, Subject s
   const auto add = [&](const char* option, const std::string& path) {
     if (path.empty()) return;
     arguments.emplace_back(option);
-    arguments.push_back(path.starts_with('-') ? "./" + path : path);
+    arguments.push_back(path.starts_with('-') && path != "-" ? "./" + path : path);
   };
   if (subject != Subject::kOperands) add("--config", common.config);
   if (subject == Subject::kHistory || subject == Subject::kHost)
@@ -80,7 +86,7 @@ CommonOptions with_absolute_paths(CommonOptions common) {
   for (std::string* const path : {&common.config, &common.state_dir, &common.repository}) {
     std::error_code error;
     const auto absolute = std::filesystem::absolute(*path, error);
-    if (!path->empty() && !error) *path = absolute;
+    if (!path->empty() && *path != "-" && !error) *path = absolute;
   }
   return common;
 }

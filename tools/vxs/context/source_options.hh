@@ -30,9 +30,12 @@ struct Needs {
   Subject subject = Subject::kHost;
   bool modifies = true;  ///< The command changes a store, a history, the daemon or the pool.
   bool redacts = false;
+  /// A log, a dump or the daemon's present tree may stand in for the history.
+  bool converts = false;
 };
 inline constexpr Needs kReadsOperands{Subject::kOperands, false};
-inline constexpr Needs kReadsHistory{Subject::kHistory, false};
+inline constexpr Needs kReadsHistory{Subject::kHistory, false, false, true};
+inline constexpr Needs kReadsOnlyRealHistory{Subject::kHistory, false};
 inline constexpr Needs kReadsHost{Subject::kHost, false};
 /// Before it involves the daemon, such a command must check that the history is the daemon's.
 inline constexpr Needs kModifiesWithHistory{Subject::kHistory, true};
@@ -60,6 +63,9 @@ struct CommonOptions {
   [[nodiscard]] bool names_history() const { return names_other_history() || !state_dir.empty(); }
   [[nodiscard]] bool names_source() const { return names_history() || !config.empty(); }
 };
+
+/// Returns true if the value of --repository is "-" or exists, but is not a directory.
+[[nodiscard]] bool is_file_source(const std::string& repository);
 
 /// Applies VXS_REPOSITORY to `common`, unless an option names a history. Fails with kInvalid if the
 /// command would ignore the selected history, or if only the variable selects it for a change.

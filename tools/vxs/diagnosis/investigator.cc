@@ -91,7 +91,7 @@ Result<Investigator> Investigator::open(const Context& context,
   std::int64_t end_us = VXS_TRY(reader::time_reached(repository, newest));
   if (const auto& copy = context.source.copy()) end_us = std::max(end_us, copy->end_us());
   // The user of --repository knows that the history may be a saved one.
-  const bool is_saved = !common.repository.empty();
+  const bool is_saved = !common.repository.empty() || context.source.is_temporary();
   const std::int64_t now_us = unix_time_us();
   const auto at_end = [&] {
     const auto live = is_current ? find_live_domains(context) : LiveDomains();

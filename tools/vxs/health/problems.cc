@@ -88,8 +88,8 @@ class ProblemFinder {
               start_advice());
     } else if (client::is_stock_daemon_error(error)) {
       add("daemon-down", error.text() + ".",
-          "Xenstore works, but no history is recorded. Run 'vxenstored-enable' to switch to "
-          "vxenstored without disconnecting clients or guests.");
+          "Xenstore works, but no history is recorded. 'vxs why' can still diagnose VMs. Run "
+          "'vxenstored-enable' to switch to vxenstored without disconnecting clients or guests.");
     } else if (client::is_unresponsive_error(error)) {
       add("daemon-down", error.text() + ".",
           "The daemon or its supervisor is running, and stopping it would disconnect all clients. "

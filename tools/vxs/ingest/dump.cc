@@ -490,29 +490,8 @@ class DumpParser {
     if (entry.is_masked && !is_private_detail(path)) {
       return warn_of_damage(entry.line, "skipped a node whose value is masked");
     }
-    const store::Tree::Lookup found = state_.tree.lookup(path);
-    std::vector<store::Change> run;
-    store::PermRef perms = state_.unknown;
-    if (found.node != nullptr) {
-      perms = found.node->perms();
-    } else {
-      for (std::size_t end = found.ancestor_length; end < path.size() || run.empty();) {
-        end = std::min(path.find('/', end + 1), path.size());
-        run.push_back({.kind = store::ChangeKind::kCreate,
-                       .path = std::string_view(path).substr(0, end),
-                       .value = {},
-                       .perms = state_.unknown});
-      }
-    }
-    if (!entry.perms.empty()) perms = state_.perms.intern(entry.perms);
-    constexpr Seq kSeq = 1;
-    const bool is_applied =
-        (run.empty() || state_.tree.apply_run(run, kSeq)) &&
-        state_.tree.apply({.path = path, .value = entry.value, .perms = {}}, kSeq) &&
-        state_.tree.apply(
-            {.kind = store::ChangeKind::kSetPerms, .path = path, .value = {}, .perms = perms},
-            kSeq);
-    if (!is_applied) warn_of_damage(entry.line, "skipped an invalid node");
+    if (!add_listed_node(state_, path, entry.value, entry.perms))
+      warn_of_damage(entry.line, "skipped an invalid node");
     if (state_.bytes() > WorkingTree::kMaxBytes) stop(entry.line, kTooLarge);
   }
 
@@ -547,6 +526,31 @@ class DumpParser {
 bool is_dump_line(std::string_view line) {
   const auto entry = parse_dump_entry(line);
   return entry && !entry->is_masked && !entry->is_joined;
+}
+
+bool add_listed_node(WorkingTree& state, const std::string& path, std::string_view value,
+                     std::span<const protocol::PermEntry> entries) {
+  const store::Tree::Lookup found = state.tree.lookup(path);
+  std::vector<store::Change> run;
+  store::PermRef perms = state.unknown;
+  if (found.node != nullptr) {
+    perms = found.node->perms();
+  } else {
+    for (std::size_t end = found.ancestor_length; end < path.size() || run.empty();) {
+      end = std::min(path.find('/', end + 1), path.size());
+      run.push_back({.kind = store::ChangeKind::kCreate,
+                     .path = std::string_view(path).substr(0, end),
+                     .value = {},
+                     .perms = state.unknown});
+    }
+  }
+  if (!entries.empty()) perms = state.perms.intern(entries);
+  constexpr Seq kSeq = 1;
+  return (run.empty() || state.tree.apply_run(run, kSeq)) &&
+         state.tree.apply({.path = path, .value = value, .perms = {}}, kSeq) &&
+         state.tree.apply(
+             {.kind = store::ChangeKind::kSetPerms, .path = path, .value = {}, .perms = perms},
+             kSeq);
 }
 
 store::HistorySource parse_dump(std::span<const Input> inputs, const std::string& root,

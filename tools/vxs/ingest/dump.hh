@@ -18,6 +18,12 @@ namespace vxs::ingest {
 
 [[nodiscard]] bool is_dump_line(std::string_view line);
 
+/// Adds a node and its missing ancestors. `path` must be canonical, and `entries` is empty if the
+/// permissions are unknown. Returns false if the node is invalid.
+[[nodiscard]] bool add_listed_node(WorkingTree& state, const std::string& path,
+                                   std::string_view value,
+                                   std::span<const protocol::PermEntry> entries);
+
 /// Adds the nodes in `inputs` to `state`, and describes the result. `root` is the canonical path
 /// that was listed, or empty if it is unknown. A truncated value ends with "...".
 ///

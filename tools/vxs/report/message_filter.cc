@@ -34,8 +34,8 @@ constexpr auto kPublicPhrases = std::to_array<std::string_view>(
     {store::kRebootReason, store::kRestoreReason, store::kFirstResetReason, store::kEpochMarker,
      store::kStaleMarker, reader::kBoundaryReason, "record watches", "omit failed transactions",
      "start recording failed transactions", "values were redacted", "xenstore-ls dump",
-     "a pending aggregate commit of over-quota guests was lost", "initial tree", "end of log",
-     "over history quota", "above commit rate"});
+     "present tree", "a pending aggregate commit of over-quota guests was lost", "initial tree",
+     "end of log", "over history quota", "above commit rate"});
 
 std::string public_phrases(std::string_view text) {
   std::string result;

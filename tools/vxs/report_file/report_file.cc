@@ -1,20 +1,15 @@
 #include "tools/vxs/report_file/report_file.hh"
 
 #include <fmt/format.h>
-#include <sys/wait.h>
-#include <unistd.h>
 #include <zlib.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <charconv>
-#include <csignal>
-#include <cstdlib>
 #include <filesystem>
 #include <map>
 
 #include "store/base/replace_file.hh"
-#include "store/base/subprocess.hh"
 #include "store/base/text.hh"
 #include "store/history/git/repository_files.hh"
 #include "tools/vxs/report_file/report_pack.hh"
@@ -105,17 +100,6 @@ Result<void> verify_archive(gzFile file) {
   return {};
 }
 
-/// A rescue system may lack /tmp, so the current directory is the last resort.
-Result<std::string> make_report_directory() {
-  for (const char* parent : std::array<const char*, 3>{std::getenv("TMPDIR"), "/tmp", "."}) {
-    if (parent == nullptr || *parent == '\0') continue;
-    std::string path = std::string(parent) + "/vxs-report-XXXXXX";
-    if (::mkdtemp(path.data()) != nullptr) return path;
-  }
-  return with_hint(os_error("cannot create a temporary directory", errno),
-                   "set TMPDIR to a writable directory");
-}
-
 }  // namespace
 
 Result<std::string> format_report_file(const std::string& summary, const ReportHistory& history) {
@@ -128,18 +112,21 @@ Result<std::string> format_report_file(const std::string& summary, const ReportH
   return gzip_report(std::move(archive));
 }
 
+bool may_be_report_file(const std::string& path) {
+  const auto close = [](gzFile file) { (void)::gzclose(file); };
+  const std::unique_ptr<gzFile_s, decltype(close)> file(::gzopen(path.c_str(), "re"), close);
+  if (!file) return true;
+  const auto start = read_archive_bytes(file.get(), std::string_view(kReportSummary).size());
+  return start ? *start == kReportSummary : !verify_archive(file.get());
+}
+
 Result<ReportHistory> read_report_file(const std::string& path) {
   const auto close = [](gzFile file) { (void)::gzclose(file); };
   const std::unique_ptr<gzFile_s, decltype(close)> file(::gzopen(path.c_str(), "re"), close);
   if (!file) return os_error("cannot read the file", errno);
   VXS_TRY(verify_archive(file.get()));
   std::string header = read_archive_bytes(file.get(), kTarBlock).value_or("");
-  if (!header.starts_with(kReportSummary)) {
-    return with_hint(
-        io_error("not a bare Git repository or a report"),
-        "if it is an archive of a history, unpack it; create a history from a log or "
-        "dump with 'vxs ingest FILE', or from a bundle with 'git clone --mirror FILE'");
-  }
+  if (!header.starts_with(kReportSummary)) return io_error("not a report");
   ReportHistory history;
   for (std::size_t total = 0; header.front() != '\0';) {
     std::size_t size = 0;
@@ -168,46 +155,17 @@ Result<ReportHistory> read_report_file(const std::string& path) {
                    fmt::format("read its summary with 'tar -xOf FILE {} | less'", kReportSummary));
 }
 
-Result<std::unique_ptr<UnpackedReport>> UnpackedReport::create(const ReportHistory& history) {
-  std::string directory = VXS_TRY(make_report_directory());
-  auto report = std::make_unique<UnpackedReport>(std::move(directory));
-  VXS_TRY(report->start_remover());
+Result<std::unique_ptr<TemporaryHistory>> unpack_report(const ReportHistory& history) {
+  auto report = VXS_TRY(TemporaryHistory::create());
   const auto files = VXS_TRY(report_repository_files(history));
   for (const auto& [name, contents] : files) {
-    const std::filesystem::path path = report->path_ + '/' + name;
+    const std::filesystem::path path = report->path() + '/' + name;
     std::error_code ignored;  // Writing the file reports any error.
     std::filesystem::create_directories(path.parent_path(), ignored);
     if (const auto written = replace_file(path, contents, 0600); !written)
       return os_error("cannot write", path.string(), written.error());
   }
   return report;
-}
-
-Result<void> UnpackedReport::start_remover() {
-  Pipe pipe = VXS_TRY(make_pipe());
-  remover_ = ::fork();
-  if (remover_ < 0) return os_error("cannot start a process", errno);
-  if (remover_ > 0) {
-    lifeline_ = std::move(pipe.write_end);
-    return {};
-  }
-  ::setsid();
-  std::signal(SIGTERM, SIG_IGN);
-  pipe.write_end.reset();
-  char byte = 0;
-  while (::read(pipe.read_end.get(), &byte, 1) < 0 && errno == EINTR) {
-  }
-  std::error_code ignored;
-  std::filesystem::remove_all(path_, ignored);
-  ::_exit(0);
-}
-
-UnpackedReport::~UnpackedReport() {
-  std::error_code ignored;
-  std::filesystem::remove_all(path_, ignored);
-  if (remover_ <= 0) return;
-  ::kill(remover_, SIGKILL);
-  ::waitpid(remover_, nullptr, 0);
 }
 
 }  // namespace vxs::tools

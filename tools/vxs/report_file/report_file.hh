@@ -2,14 +2,12 @@
 // (docs/reference/git-format.md, "Reports"). A file that is read is treated as hostile.
 #pragma once
 
-#include <sys/types.h>
-
 #include <memory>
 #include <string>
 
-#include "store/base/descriptor.hh"
 #include "store/base/result.hh"
 #include "store/history/git/object_id.hh"
+#include "tools/vxs/report_file/temporary_history.hh"
 
 namespace vxs::tools {
 
@@ -26,29 +24,11 @@ struct ReportHistory {
 /// Returns the contents of the file. Errors: those of index_report_pack().
 [[nodiscard]] Result<std::string> format_report_file(const std::string& summary,
                                                      const ReportHistory& history);
+/// Returns false if the file is readable and begins with something else.
+[[nodiscard]] bool may_be_report_file(const std::string& path);
 /// Errors: kIo (unreadable, or not a report), kDamaged.
 [[nodiscard]] Result<ReportHistory> read_report_file(const std::string& path);
-
-/// A private temporary repository. It is removed even if this process is killed.
-class UnpackedReport {
- public:
-  /// REQUIRES: the process has one thread. Errors: kIo, and those of index_report_pack().
-  [[nodiscard]] static Result<std::unique_ptr<UnpackedReport>> create(const ReportHistory& history);
-
-  /// Takes ownership of a directory.
-  explicit UnpackedReport(std::string path) : path_(std::move(path)) {}
-  UnpackedReport(const UnpackedReport&) = delete;
-  UnpackedReport& operator=(const UnpackedReport&) = delete;
-  ~UnpackedReport();
-
-  [[nodiscard]] const std::string& path() const noexcept { return path_; }
-
- private:
-  Result<void> start_remover();
-
-  std::string path_;
-  pid_t remover_ = -1;  ///< A child that removes the directory when `lifeline_` is closed.
-  Descriptor lifeline_;
-};
+/// Errors: kIo, and those of index_report_pack().
+[[nodiscard]] Result<std::unique_ptr<TemporaryHistory>> unpack_report(const ReportHistory& history);
 
 }  // namespace vxs::tools

@@ -103,6 +103,10 @@ vxs_add_test(source_choice
   PYTHON source_choice_test.py
   RUNS vxenstored vxs)
 
+vxs_add_test(conversion
+  PYTHON conversion_test.py
+  RUNS fakexen vxenstored vxs)
+
 vxs_add_test(other_host
   PYTHON other_host_test.py
   RUNS simulated_host vxs)

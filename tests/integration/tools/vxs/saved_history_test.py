@@ -91,9 +91,9 @@ class SavedHistoryTest(unittest.TestCase):
         self.assertNotIn("did not change this node", self.vxs("show 184").stdout)
 
     def test_errors_give_a_next_step(self):
-        self.assertRegex(self.vxs("why dom5", None).stderr, "hint: .*--repository.*vxs ingest")
+        self.assertRegex(self.vxs("why dom5", None).stderr, "hint: .*a log or a dump.*--repository")
         (self.directory / "some.log").touch()
-        self.assertRegex(self.vxs("why", "some.log").stderr, "hint: .*vxs ingest")
+        self.assertRegex(self.vxs("why", "some.log").stderr, "expected the output of xenstore-ls.*\nhint: ")
         self.assertIn("--starts", self.vxs("diff web1 web2").stderr)
         self.assertNotIn("--starts", self.vxs("diff 5 typo").stderr)
         self.assertIn("did you mean 'vxs -R races.git top conflicts'?", self.vxs("top conflict").stderr)

@@ -12,8 +12,8 @@ namespace vxs::diagnosis {
 
 /// The advice for any answer that is unknown because the input is partial.
 inline constexpr std::string_view kCompleteInputHint =
-    "Ingest the complete output of 'xenstore-ls -fp' in dom0, or an unfiltered log that includes "
-    "the start of the VM";
+    "Use -R with the complete output of 'xenstore-ls -fp' in dom0, or with an unfiltered log that "
+    "includes the start of the VM";
 
 /// If the input is partial, makes every result unknown that the missing part could change, and
 /// ensures that there is a finding. `devices` corresponds to `vm.devices`.

@@ -55,6 +55,8 @@ export const isSavedHistory = () => Boolean(sessionStorage.getItem('copy'));
 export const isExternalRepository = () => isSavedHistory() || isOtherHost();
 /// Returns true if the history is a file from `vxs report`.
 export const isReport = () => sessionStorage.getItem('copy') === 'report';
+/// Returns true if the history was converted from a log, a dump or a daemon's tree.
+export const isConversion = () => sessionStorage.getItem('copy') === 'once';
 
 /// Guests control names and values. Invisible characters and bidirectional controls are escaped as
 /// in vxs: \n, \x1b, \u202e.

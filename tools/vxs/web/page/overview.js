@@ -1,6 +1,7 @@
 // The overview below the navigation bar: the daemon's health and load, and the VMs that have failed
 // recently or are still waiting.
 import {
+  isConversion,
   isExternalRepository,
   isOtherHost,
   isReport,
@@ -72,6 +73,7 @@ function describeHealth(connection, status, problems) {
   if (connection === 'connecting' || !status) return ['connecting', 'Connecting…', ''];
   if (isOtherHost()) return ['repository', 'Copy', 'Showing a copy of the history of this host'];
   if (isReport()) return ['repository', 'Report', 'Showing a filtered part of a history'];
+  if (isConversion()) return ['repository', 'Read once', 'Restart vxs web to see later changes'];
   if (isExternalRepository())
     return [
       'repository',

@@ -1,4 +1,4 @@
-#include "tools/vxs/commands/mapped_input.hh"
+#include "tools/vxs/conversion/mapped_input.hh"
 
 #include <fcntl.h>
 #include <sys/mman.h>
@@ -15,7 +15,7 @@
 
 #include "store/base/descriptor.hh"
 #include "store/base/subprocess.hh"
-#include "tools/vxs/context/context.hh"
+#include "tools/vxs/output/errors.hh"
 
 namespace vxs::tools {
 namespace {

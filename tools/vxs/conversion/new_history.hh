@@ -1,0 +1,53 @@
+// Writes the output of ingestion to a new repository.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "store/base/env.hh"
+#include "tools/vxs/ingest/ingest.hh"
+
+namespace vxs::store {
+class HistoryWriter;
+}
+
+namespace vxs::tools {
+
+/// Removes the repository again unless finish() succeeds.
+class NewHistory final : public ingest::HistorySink {
+ public:
+  /// With `may_number`, an existing "a.git" is avoided by using "a-2.git", and so on.
+  NewHistory(std::string path, bool may_number, std::vector<std::string> redaction_rules);
+  NewHistory(const NewHistory&) = delete;
+  NewHistory& operator=(const NewHistory&) = delete;
+  ~NewHistory() override;
+
+  [[nodiscard]] const std::string& path() const noexcept { return path_; }
+
+  Result<void> open(const ingest::Snapshot& snapshot) override;
+  Result<void> add_gap(Seq seq, std::int64_t time_us, std::string_view reason) override;
+  Result<void> add(const store::Record& record) override;
+  Result<void> add_reset(const store::StartRecord& start) override;
+  Result<void> finish();
+
+ private:
+  Result<void> create_directory();
+  Result<void> publish_if_full();
+
+  std::string path_;
+  bool may_number_;
+  std::vector<std::string> redaction_rules_;
+  bool is_unfinished_ = false;
+  std::unique_ptr<Env> env_ = make_posix_env();
+  std::unique_ptr<store::HistoryWriter> writer_;
+};
+
+/// Reads the configuration in `file`, or the default one if that is empty. Unlike a query, this
+/// rejects invalid files, because a skipped rule would expose secrets. Errors: kRejected.
+[[nodiscard]] Result<std::vector<std::string>> read_redaction_rules(const std::string& file);
+
+/// Returns options with the current time and the local time zone.
+[[nodiscard]] ingest::IngestOptions local_ingest_options();
+
+}  // namespace vxs::tools

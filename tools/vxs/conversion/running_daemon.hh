@@ -1,0 +1,34 @@
+// Gets evidence from a running daemon that records no history.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "store/base/result.hh"
+#include "tools/vxs/ingest/history_sink.hh"
+
+namespace vxs::tools {
+
+/// Leads to the daemon from a domain that does not have its socket.
+inline constexpr const char* kXenbusDevice = "/dev/xen/xenbus";
+
+/// Returns the most recently written access log at Debian's or XCP-ng's path, which may be left
+/// over from an earlier daemon. Errors: kNotFound, kIo.
+[[nodiscard]] Result<std::string> find_access_log();
+
+/// Returns the access log of the stock daemon at `socket`, or nullopt unless it is oxenstored. The
+/// error explains why oxenstored has no usable log.
+[[nodiscard]] Result<std::optional<std::string>> find_current_access_log(const std::string& socket);
+
+struct PresentTree {
+  ingest::WorkingTree state;
+  std::size_t skipped = 0;  ///< The nodes that could not be read or listed.
+};
+
+/// Reads all nodes, one at a time, so the result is not atomic. Errors: kIo, also if the daemon
+/// stops replying.
+[[nodiscard]] Result<std::shared_ptr<PresentTree>> read_present_tree(const std::string& socket);
+
+}  // namespace vxs::tools
