@@ -246,7 +246,8 @@ class VmLister {
 
   void print_line(const diagnosis::Diagnosis& diagnosis, std::size_t orphan_count) {
     const diagnosis::Lifecycle& vm = diagnosis.vm;
-    if (!date_ && !vm.has_expired_start && !vm.scope.empty())
+    if (!date_ && !vm.has_expired_start && !vm.scope.empty() &&
+        context_.source.conversion_note().empty())
       print_error("note: the input is " + vm.scope);
     print_headings(vm);
     const diagnosis::Stamp& start = vm.created_at;

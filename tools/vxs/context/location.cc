@@ -277,7 +277,11 @@ Result<Location> Source::locate(StateDirAccess access, const Result<client::Stat
     if (!is_local) {
       auto tree =
           convert_present_tree(kXenbusDevice, "Xenstore runs in another domain", common_.config);
-      if (!tree) tree = tl::unexpected(is_local.error());
+      if (tree) {
+        tree->note += "; " + is_local.error().hint;
+      } else {
+        tree = tl::unexpected(is_local.error());
+      }
       use_temporary(std::move(tree));
     }
   }

@@ -60,6 +60,7 @@ std::string describe_files(const std::string& path, const LogFiles& files,
                         source.is_partial ? ", older VMs and nodes," : "");
   }
   if (source.kind == store::HistorySource::Kind::kTraceLog) text += "; guests can forge its lines";
+  for (const std::string& caveat : source.describe_caveats()) text += "; " + caveat;
   if (warnings.count() != 0) {
     text += fmt::format(
         "; {}{}", warnings.count() == 1 ? "" : plural(warnings.count(), "warning") + ", such as ",

@@ -83,7 +83,7 @@ class FileTest(ConversionTest):
             self.assertEqual(direct.stdout, saved.stdout.replace("saved.git", LOG))
             note, _, rest = direct.stderr.partition("\n")
             self.assertRegex(note, f"^vxs: note: using {LOG}, an oxenstored access log, from .* cannot show")
-            self.assertEqual(rest, saved.stderr)
+            self.assertIn(rest, saved.stderr)
         suggestion = re.search(r"'vxs ([^']*)'", self.vxs(f"-R {LOG} why", (1,)).stdout)[1]
         self.assertIn("failed", self.vxs(suggestion, (1,)).stdout)
         self.assertIn("read only once", self.vxs(f"-R {LOG} log -f", (1,)).stderr)
@@ -181,13 +181,14 @@ class DaemonTest(ConversionTest):
     def start_stock(self, kind, *options):
         daemon = self.enterContext(Background(SOURCE / "tests/fakexen/run-stock", kind, self.run_dir, *options,
                                               env=ENVIRONMENT | {"VXS_BUILD_DIR": BUILD}))
-        self.add_vms()
+        self.add_vms(daemon)
         return daemon
 
-    def add_vms(self):
+    def add_vms(self, daemon):
         """web1 exists, and web2 is gone."""
         self.client = self.enterContext(WireClient())
-        wait_until(lambda: self.client.connect_ex(str(self.run_dir / "socket")) == 0, "the daemon listens")
+        wait_until(lambda: daemon.poll() is not None or self.client.connect_ex(str(self.run_dir / "socket")) == 0,
+                   "the daemon listens")
         for domid in 1, 2:
             self.client.call(Type.WRITE, f"/local/domain/{domid}/name", f"web{domid}")
         self.client.call(Type.RM, "/local/domain/2")
@@ -298,8 +299,7 @@ class DaemonTest(ConversionTest):
 
     def test_vxenstored_without_a_history(self):
         self.write("off.toml", "[history]\nenabled = false\n")
-        self.enterContext(Daemon(self.run_dir, "--config", self.directory / "off.toml"))
-        self.add_vms()
+        self.add_vms(self.enterContext(Daemon(self.run_dir, "--config", self.directory / "off.toml")))
         self.check_source("the daemon's present tree, because the history is disabled", False)
 
     def test_only_an_absent_history_is_replaced(self):
@@ -319,7 +319,7 @@ class DaemonTest(ConversionTest):
         import_recording("vxenstored/start-failures.fast-export.xz", self.run_dir / "state/history.git")
         self.start_stock(kind)
         result = self.vxs("vms")
-        self.assertIn("vm02", result.stdout)
+        self.assertIn("vm24", result.stdout)
         note = re.fullmatch(r"vxs: note: the history ends at 20.*another daemon.*'vxs (.*) why'\n", result.stderr)
         present = self.vxs(f"{note[1]} vms")
         self.assertIn("web1", present.stdout)

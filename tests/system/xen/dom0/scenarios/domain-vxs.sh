@@ -9,6 +9,9 @@ points_to_domain() {
   not vxs --no-pager "$1" 2>/tmp/error && cat /tmp/error &&
     grep -q "Xenstore runs in domain $(store_domid)\$" /tmp/error
 }
+shows_present_tree() {
+  vxs --no-pager vms 2>/tmp/error | grep alpha && grep "present tree.*xl console $(store_domid)" /tmp/error
+}
 log_is_clean() { domain_prints logread 'serving 1 ring' && not grep cannot /tmp/domain-output; }
 
 check guest eval 'ensure_guest alpha /tmp/alpha.img && expect_reply alpha "ping 20" pong' || exit
@@ -22,4 +25,4 @@ check uuid domain_prints "vxs vms ${uuid#/vm/}" "alpha (dom$id)"
 check watches domain_prints 'vxs watches alpha:data/request' "dom$id"
 check own-domain domain_prints 'vxs why Xenstore && vxs vms' '^Xenstore .* running$'
 check dom0-status points_to_domain status
-check dom0-log points_to_domain log
+check dom0-vms shows_present_tree
