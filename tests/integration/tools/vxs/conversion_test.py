@@ -1,5 +1,6 @@
 """Tests queries on a log, a dump or a stock daemon, which vxs converts into a temporary history."""
 
+import contextlib
 import gzip
 import json
 import lzma
@@ -264,6 +265,7 @@ class DaemonTest(ConversionTest):
         listener = self.enterContext(socket.socket(socket.AF_UNIX))
         listener.bind(str(self.run_dir / "socket"))
         listener.listen()
+        self.addCleanup(listener.shutdown, socket.SHUT_RDWR)
 
         def serve(connection):
             with connection, connection.makefile("rb") as stream:
@@ -277,8 +279,9 @@ class DaemonTest(ConversionTest):
                         connection.sendall(HEADER.pack(kind, request, 0, len(reply)) + reply)
 
         def accept():
-            while True:
-                threading.Thread(target=serve, args=(listener.accept()[0],), daemon=True).start()
+            with contextlib.suppress(OSError):  # The test has ended.
+                while True:
+                    threading.Thread(target=serve, args=(listener.accept()[0],), daemon=True).start()
         threading.Thread(target=accept, daemon=True).start()
 
     def test_nodes_that_vanish_are_denied_or_hang(self):
