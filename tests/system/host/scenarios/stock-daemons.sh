@@ -76,6 +76,7 @@ check_no_file_is_left
 run dpkg --install /test/vxenstored.deb
 ask vms
 check_source "using the daemon's present tree"
+sed -i '/^XENSTORED/d' /etc/default/xen
 run vxenstored-enable
 ask vms
 check 'vxenstored needs no note' equal "$status $notes" '0 '
