@@ -86,9 +86,10 @@ bool consume_client(std::string_view& text, AccessRecord& record) {
     record.client.domid = *domid;
   }
   if (consume_prefix(text, ".")) {
-    const auto transaction = consume_integer<TxId>(text);
+    // The client chooses this number, and a 32-bit daemon can print it as negative.
+    const auto transaction = consume_integer<std::int64_t>(text);
     if (!transaction) return false;
-    record.transaction = *transaction;
+    record.transaction = static_cast<TxId>(*transaction);
   }
   return text.starts_with(' ');
 }
@@ -137,6 +138,8 @@ std::string unescape_ocaml(std::string_view text) {
 }
 
 constexpr std::size_t kMaxClients = 8192;
+constexpr const char* kTruncatedGuestPath =
+    "skipped a guest's request whose path oxenstored truncated";
 
 /// The kinds of line that a log contains. A syslog may lack those of level debug, which show
 /// connections and commits, and a filter may have removed any.
@@ -256,12 +259,17 @@ class AccessLogParser {
   };
 
   void handle_other(const Message& message) {
-    if (message.is_from_daemon && message.body.ends_with("Live update begin")) {
+    // Other messages of the daemon can quote a guest.
+    if (message.body.starts_with("=======>")) return;  // The output of the command "print".
+    if (std::string_view text = message.body; message.is_from_daemon &&
+                                              consume_prefix(text, "debug ") &&
+                                              trim(text) == "Live update begin") {
       last_socket_ = 0;
       is_live_update_ = true;
       // The sockets keep their watches, but get new numbers.
       if (context_.clock.last_us() != 0) push(Kind::kWatchesLost, {});
-    } else if (reports_lost_messages(message.body)) {
+    } else if (message.is_syslog && !message.is_from_daemon &&
+               reports_lost_messages(message.body)) {
       queue_.push_gap(line_, "the system log dropped messages");
     } else if (message.is_from_daemon && (!message.is_syslog || message.body.starts_with("DOM") ||
                                           message.body.find_first_of("0123456789") == 1)) {
@@ -302,6 +310,8 @@ class AccessLogParser {
       clients_.erase(record.client);
       push(record.client.socket != 0 ? Kind::kDisconnect : Kind::kRelease, record.client);
     } else if (operation != "w notfired") {
+      if (operation == "settarget" && record.client.domid == 0)
+        queue_.push({.kind = Kind::kSetTarget, .line = line_, .value = std::string(record.data)});
       handle_request(record);
     }
   }
@@ -390,7 +400,11 @@ class AccessLogParser {
     } else if (event.modifies()) {
       request.event = push_modification(record.data, std::move(event));
     } else if (request.is_invalid || (line_.is_unterminated && !payload.ends_with(' '))) {
-      if (event.changes_watch()) push(Kind::kWatchesLost, {});
+      if (event.changes_watch() && event.client.domid == 0) {
+        push(Kind::kWatchesLost, {});
+      } else if (event.changes_watch() && record.data.ends_with("..")) {
+        context_.warnings.add_for_guest(line_, kTruncatedGuestPath);
+      }
     } else if (event.changes_watch() || event.transaction != 0) {
       request.event = queue_.push(std::move(event));
     }
@@ -432,7 +446,7 @@ class AccessLogParser {
         queue_.push_gap(
             line_, is_shortened ? "oxenstored truncated the path" : "invalid path or permissions");
       } else if (is_shortened) {
-        context_.warnings.add(line_, "skipped a guest's request whose path oxenstored truncated");
+        context_.warnings.add_for_guest(line_, kTruncatedGuestPath);
       }
       return std::nullopt;
     }
@@ -512,6 +526,8 @@ class AccessLogParser {
   }
 
   void handle_error(const AccessRecord& record, std::string_view error) {
+    // A guest can send a request of the type ERROR, with any text, which is logged like a reply.
+    if (record.client.domid != 0 && !parse_error_name(error)) return;
     ClientState& state = state_of(record.client);
     const auto request = std::exchange(state.request, std::nullopt);
     if (!parse_error_name(error)) {

@@ -51,7 +51,7 @@ Result<IngestReport> ingest_log(const std::vector<Input>& unsorted, Format forma
                         }};
   parse(first_pass);
   // The first commit already carries the caveats of the whole log.
-  if (repeated.count() != 0) warnings.note(store::Caveat::kSkipped);
+  if (repeated.has_damage()) warnings.note(store::Caveat::kSkipped);
   std::vector<store::Caveat> caveats = repeated.caveats();
   std::ranges::sort(caveats);
   for (const store::Caveat caveat : caveats) warnings.note(caveat);
@@ -95,26 +95,6 @@ Result<IngestReport> ingest_dump(const std::vector<Input>& inputs, const IngestO
   return IngestReport{.source = source, .nodes = nodes, .counts = {}, .end_us = {}};
 }
 
-/// Returns instructions if `bytes` is not plain text, or "". The caller has already handled gzip.
-std::string_view unpacking_advice(std::string_view bytes) {
-  if (bytes.starts_with("\3757zXZ")) return "compressed; decompress it with 'xz -dk'";
-  if (bytes.starts_with("\x28\xb5\x2f\xfd")) return "compressed; decompress it with 'zstd -dk'";
-  if (bytes.starts_with("BZh") && bytes.substr(0, 10).ends_with("1AY&SY")) {
-    return "compressed; decompress it with 'bzip2 -dk'";
-  }
-  if (bytes.starts_with("PK\3\4")) {
-    return "a zip archive; unpack it with 'unzip FILE \"*xenstore*\"' and ingest a dump or log";
-  }
-  if (bytes.substr(0, 262).ends_with(std::string_view("\0ustar", 6))) {
-    return "a tar archive; unpack it with 'tar -xvf FILE --wildcards \"*xenstore*\"' and ingest a "
-           "dump or log";
-  }
-  if (bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF")) {
-    return "in UTF-16; convert it with 'iconv -f UTF-16 -t UTF-8 FILE | vxs ingest -'";
-  }
-  return "";
-}
-
 /// Returns instructions if `input` is an encoded e-mail or web page, or "".
 std::string_view decoding_advice(const Input& input) {
   constexpr std::size_t kMinSoftBreakColumn = 74;
@@ -146,6 +126,25 @@ std::string_view decoding_advice(const Input& input) {
 }
 
 }  // namespace
+
+std::string_view unpacking_advice(std::string_view bytes) {
+  if (bytes.starts_with("\3757zXZ")) return "compressed; decompress it with 'xz -dk'";
+  if (bytes.starts_with("\x28\xb5\x2f\xfd")) return "compressed; decompress it with 'zstd -dk'";
+  if (bytes.starts_with("BZh") && bytes.substr(0, 10).ends_with("1AY&SY")) {
+    return "compressed; decompress it with 'bzip2 -dk'";
+  }
+  if (bytes.starts_with("PK\3\4")) {
+    return "a zip archive; unpack it with 'unzip FILE \"*xenstore*\"' and ingest a dump or log";
+  }
+  if (bytes.substr(0, 262).ends_with(std::string_view("\0ustar", 6))) {
+    return "a tar archive; unpack it with 'tar -xvf FILE --wildcards \"*xenstore*\"' and ingest a "
+           "dump or log";
+  }
+  if (bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF")) {
+    return "in UTF-16; convert it with 'iconv -f UTF-16 -t UTF-8 FILE | vxs ingest -'";
+  }
+  return "";
+}
 
 std::optional<Format> detect_format(std::string_view text) {
   constexpr std::size_t kDecisiveLines = 200;

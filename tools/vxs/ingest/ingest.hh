@@ -19,6 +19,9 @@
 
 namespace vxs::ingest {
 
+/// Returns instructions that can follow "the file is" if `bytes` is not plain text, or "". The
+/// caller handles gzip.
+[[nodiscard]] std::string_view unpacking_advice(std::string_view bytes);
 /// Returns the format of most of the first recognisable lines, or nullopt if there are none.
 [[nodiscard]] std::optional<store::HistorySource::Kind> detect_format(std::string_view text);
 /// Returns a name such as "an oxenstored access log".

@@ -73,6 +73,13 @@ class Warnings {
   /// `position` is a file name or Line::position().
   void add(std::string_view position, std::string_view message);
   void add(const Line& line, std::string_view message);
+  /// For a loss that a guest has caused, and that is confined to that guest.
+  void add_for_guest(const Line& line, std::string_view message) {
+    add(line, message);
+    ++guest_count_;
+  }
+  /// Returns true if a warning casts doubt on the input as a whole.
+  [[nodiscard]] bool has_damage() const noexcept { return count_ != guest_count_; }
 
   void note(store::Caveat caveat) {
     if (!has(caveat)) caveats_.push_back(caveat);
@@ -88,7 +95,7 @@ class Warnings {
 
  private:
   std::vector<std::string> messages_;
-  std::uint64_t count_ = 0;
+  std::uint64_t count_ = 0, guest_count_ = 0;
   std::vector<store::Caveat> caveats_;
 };
 

@@ -44,6 +44,7 @@ struct LogEvent {
     kDisconnect,    ///< The socket was closed.
     kIntroduce,     ///< Has no effect if `client` is the ring of an introduced domain.
     kRelease,       ///< Has no effect if that domain was already released.
+    kSetTarget,     ///< `value` is "DOMID TARGET": a stub domain gets the rights of its guest.
     kNotified,      ///< The client received a watch event for @releaseDomain.
     kOrphan,        ///< The daemon removed `path`, whose owner it had just released.
     kStart,         ///< The daemon started with an empty tree.

@@ -22,6 +22,9 @@ constexpr std::size_t kMaxOpenTransactionBytes = std::size_t{32} << 20U;
 constexpr std::size_t kMaxSockets = 65'536;
 constexpr std::size_t kMaxOrphans = 1024;
 constexpr std::size_t kBytesPerOwnedPath = 80;
+/// Far above the daemons' quotas. They keep one guest from exhausting the limits for the whole log.
+constexpr std::int64_t kMaxGuestTreeBytes = std::int64_t{16} << 20U;
+constexpr std::size_t kMaxGuestWatches = 4096;
 /// The longest delay between a cause and its effect, allowing for logs that have whole seconds.
 constexpr std::int64_t kReactionUs = 2 * kSecondUs;
 
@@ -217,6 +220,9 @@ Result<void> Replay::dispatch(LogEvent&& event) {
       return event.error.empty() && client.domid != 0 ? introduce(client.domid) : Result<void>();
     case EventKind::kRelease:
       return event.error.empty() && client.domid != 0 ? release(client.domid) : Result<void>();
+    case EventKind::kSetTarget:
+      set_target(event.value);
+      return {};
     case EventKind::kNotified:
       note_notification(client);
       return {};
@@ -243,6 +249,39 @@ bool Replay::can_have_failed(const LogEvent& event) {
   return event.kind == EventKind::kSetPerms ||
          (transactions::rights_of(caller, *found.ancestor->perms()) & transactions::kRightWrite) ==
              0;
+}
+
+void Replay::set_target(std::string_view payload) {
+  const auto stub = parse_guest_domid(consume_until(payload, ' '));
+  const auto target = parse_guest_domid(payload);
+  if (stub && target) domain_of(*stub).target = *target;
+}
+
+bool Replay::is_credible(const LogEvent& request) {
+  const DomId author = request.client.domid;
+  if (author == 0 || !is_access_log()) return true;
+  const Domain& domain = domain_of(author);
+  if (domain.added_bytes > kMaxGuestTreeBytes && request.kind != EventKind::kRm) {
+    warnings_.add_for_guest(request.line, "skipped a request of a guest whose nodes exceed 16 MiB");
+    return false;
+  }
+  const store::PermRef& perms = state_.tree.lookup(request.path).ancestor->perms();
+  const auto is_allowed_for = [&](DomId domid) {
+    const bool sets_perms = request.kind == EventKind::kSetPerms;
+    if (sets_perms && request.perms.front().domid != domid) return false;
+    const bool is_unknown = perms == state_.unknown;
+    const transactions::Caller caller{
+        .domid = domid, .incarnation = domain_of(domid).incarnation, .privileged = false};
+    if (!is_unknown &&
+        (sets_perms ? perms->owner() == domid
+                    : (transactions::rights_of(caller, *perms) & transactions::kRightWrite) != 0))
+      return true;
+    // If the log may not show the permissions, trust a domain only with its own nodes.
+    return host_domain(request.path) == domid &&
+           (is_unknown || may_lack_lines() || survey_.existing().contains(domid) ||
+            state_.tree.find(xen::domain_path(domid)) == nullptr);
+  };
+  return is_allowed_for(author) || (domain.target != 0 && is_allowed_for(domain.target));
 }
 
 Result<void> Replay::add_request(LogEvent&& event) {
@@ -394,6 +433,7 @@ Result<void> Replay::close(Client client) {
   }
   discard_transactions(client);
   if (client.socket != 0 && !sockets_.contains(client.socket)) return {};
+  domain_of(client.domid).watch_count = 0;
   return close_watches(connection_of(client));
 }
 
@@ -404,14 +444,21 @@ Result<void> Replay::change_watch(const LogEvent& event) {
   }
   store::StateRecord record{.time_us = time_us_, .watcher = origin_of(event.client)};
   const ConnectionId connection = record.watcher.connection;
+  std::size_t& count = domain_of(event.client.domid).watch_count;
   if (event.kind == EventKind::kWatch) {
+    if (event.client.domid != 0 && count == kMaxGuestWatches) {
+      warnings_.add_for_guest(event.line, "skipped a watch of a guest that has too many");
+      return {};
+    }
     const auto number = watches_.add(connection, event);
     if (!number) return {};
+    ++count;
     ++counts_.watches;
     record.watch_number = *number;
     record.change = store::WatchAdded{.connection = connection, .path = event.path};
   } else {
     record.watch_number = watches_.remove(connection, event);
+    if (record.watch_number != WatchTable::kUnknown && count != 0) --count;
     // It failed with ENOENT, which oxenstored does not log.
     if (record.watch_number == WatchTable::kUnknown && has_all_watches_) return {};
     record.change = store::WatchRemoved{.connection = connection, .path = event.path};
@@ -468,7 +515,7 @@ std::vector<store::Change> Replay::execute_all(std::span<const LogEvent> request
                                                bool is_committed) {
   std::vector<store::Change> changes;
   for (const LogEvent& request : requests) {
-    if (!request.has_modified()) continue;
+    if (!request.has_modified() || !is_credible(request)) continue;
     // One request can create 1,500 nodes, so a single transaction could exhaust the memory.
     const std::size_t change_bytes = 4 * sizeof(store::Change) * changes.size();
     if (state_.bytes() + change_bytes > WorkingTree::kMaxBytes) {
@@ -476,7 +523,11 @@ std::vector<store::Change> Replay::execute_all(std::span<const LogEvent> request
       break;
     }
     if (is_committed) track_domain_path(request);
+    const auto before = static_cast<std::int64_t>(state_.bytes());
     execute(request, changes);
+    if (is_committed)
+      domain_of(request.client.domid).added_bytes +=
+          static_cast<std::int64_t>(state_.bytes()) - before;
   }
   return changes;
 }

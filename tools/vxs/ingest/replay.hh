@@ -50,7 +50,7 @@ struct ReplayCounts {
   std::optional<std::int64_t> start_us;  ///< The time of the first event.
 };
 
-/// The log decides whether a request succeeded, so neither permissions nor quotas are enforced.
+/// The log decides whether a request succeeded, except as described at is_credible().
 /// Memory use is bounded. Not thread-safe.
 class Replay {
  public:
@@ -72,6 +72,9 @@ class Replay {
   struct Domain {
     Incarnation incarnation = 0;
     ConnectionId connection = 0;
+    DomId target = 0;              ///< The guest that this stub domain serves, or 0.
+    std::int64_t added_bytes = 0;  ///< The net growth of the tree through its own requests.
+    std::size_t watch_count = 0;
     bool is_introduced = false;
     bool has_shut_down = false;
     bool has_lost_path = false;  ///< Its domain path was removed.
@@ -95,6 +98,11 @@ class Replay {
   Result<void> add_request(LogEvent&& event);
   /// Returns false if the request must have succeeded, so that an ambiguous error is not its reply.
   [[nodiscard]] bool can_have_failed(const LogEvent& event);
+  /// Returns false for a guest's modification that the daemon cannot be assumed to have accepted.
+  /// oxenstored logs an error only when it sends it, which a guest can delay by not reading its
+  /// ring, so the absence of an error proves nothing.
+  [[nodiscard]] bool is_credible(const LogEvent& request);
+  void set_target(std::string_view payload);
   /// Returns the event's transaction, which it starts if necessary, and charges it for `bytes`.
   Transaction& open_transaction(const LogEvent& event, std::size_t bytes);
   void add_step(LogEvent&& event);

@@ -122,6 +122,50 @@ std::string complete_log(const Lines& records) {
   return access_log(with_guest({"A2 newconn", "D5 write data 1"})) + access_log(records);
 }
 
+TEST(AccessLogTest, GuestThatDelaysItsErrorsChangesOnlyWhatItMay) {
+  const Ingested log({complete_log(
+      {"A2 write /local/domain/6/name b", "A2 setperms /local/domain/6/name n0 r5 ",
+       "A2 write /shared 0", "A2 setperms /shared n0 w5 ", "A2 mkdir /local/domain/7 ",
+       "A2 settarget 7 5 ", "D5 settarget 5 6 ", "D5 write /local/domain/6/name x",
+       "D5 write name x", "D5 rm /local ", "D5 setperms /shared n5 ", "D5 setperms data n6 ",
+       "D5.1 write /hotplug-error x", "D5 write /shared 1", "D7 write /local/domain/5/data 2"})});
+  EXPECT_EQ(log.values(), (Lines{"/local/domain/5/data=2", "/local/domain/6/name=b", "/shared=1"}));
+  EXPECT_EQ(log.perms("/shared"), "n0,w5");
+  EXPECT_EQ(log.perms("/local/domain/5/data"), "n5");
+  const Ingested excerpt({access_log({"D5 write /local/domain/6/name x", "D5 write data 1"})});
+  EXPECT_EQ(excerpt.values(), Lines{"/local/domain/5/data=1"});
+}
+
+TEST(AccessLogTest, GuestCannotCastDoubtOnTheLog) {
+  Lines records{"D5 error bogus ",
+                "D5 error ",
+                "D5.-1 invalid rate-limiting",
+                "D5 debug Live update begin",
+                "=======> debug Live update begin",
+                "![20261227T10:00:00.250Z|error|process] D5 rate-limiting",
+                "D5 write data/lo..",
+                "D5 watch data/lo..",
+                "D5 watch a!b t "};
+  for (int i = 0; i < 9000; ++i)
+    records.push_back("D5 watch data " + std::to_string(i) + std::string(4000, 't') + ' ');
+  const Ingested log({complete_log(records)});
+  EXPECT_EQ(log.history.boot_id, "ingested-access-log-1");
+  EXPECT_EQ(log.report->counts.gaps, 0U);
+  EXPECT_THAT(log.history.watches, testing::Not(testing::Contains("lost")));
+  EXPECT_THAT(log.warnings.messages().at(0), testing::HasSubstr("truncated"));
+}
+
+TEST(AccessLogTest, GuestCannotFillTheTree) {
+  Lines records;
+  for (int i = 0; i < 5000; ++i)
+    records.push_back("D5 write data/" + std::to_string(i) + ' ' + std::string(4000, 'x'));
+  records.emplace_back("A2 write /last 1");
+  const Ingested log({complete_log(records)});
+  EXPECT_LT(log.report->nodes, 4500U);
+  EXPECT_EQ(log.records().back(), "socket-2: /last=1");
+  EXPECT_EQ(log.history.boot_id, "ingested-access-log-1");
+}
+
 TEST(AccessLogTest, OnlyEagainMakesAConflictAFailure) {
   const Ingested log(
       {complete_log({"A2.1 write /a 1", "A2.1 write /b 1", "A2.1 conflict", "r(1):A2.2 write /a 1",
@@ -272,9 +316,9 @@ TEST(AccessLogTest, IsUnfilteredOnlyWithEveryKindOfLine) {
 }
 
 TEST(AccessLogTest, KeepsTransactionsWhoseCommitsWereFilteredOut) {
-  const Ingested log({access_log({"D8 newconn", "A20.1 write /a 1", "D8.1 write /aborted 1",
-                                  "D8.2 write /b 1", "D8.2 commit"})});
-  EXPECT_EQ(log.values(), (Lines{"/a=1", "/b=1"}));
+  const Ingested log({access_log({"D8 newconn", "A20.1 write /a 1", "D8.1 write aborted 1",
+                                  "D8.2 write b 1", "D8.2 commit"})});
+  EXPECT_EQ(log.values(), (Lines{"/a=1", "/local/domain/8/b=1"}));
   EXPECT_TRUE(log.has(store::Caveat::kAssumedCommits));
 }
 
