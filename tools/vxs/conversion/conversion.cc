@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <filesystem>
 #include <functional>
 #include <utility>
@@ -18,8 +19,7 @@
 namespace vxs::tools {
 namespace {
 
-constexpr const char* kTreeLimits =
-    "it cannot show past changes, authors or VMs that are gone, such as one that failed to start";
+constexpr const char* kTreeLimits = "it cannot show past changes or VMs that are gone";
 
 /// `write` fills the history and returns the note.
 Result<Conversion> write_temporary_history(
@@ -30,12 +30,23 @@ Result<Conversion> write_temporary_history(
     conversion.directory = VXS_TRY(TemporaryHistory::create());
     conversion.repository = conversion.directory->path() + "/history.git";
     NewHistory history(conversion.repository, /*may_number=*/false, std::move(rules));
+    history.limit_size(conversion.directory->path());
     conversion.note = VXS_TRY(write(history));
     VXS_TRY(history.finish());
+    if (const auto& guests = history.over_quota(); !guests.empty()) {
+      conversion.note += fmt::format(
+          "; dom{}{} wrote too much, so only 'vxs ingest' keeps every change", *guests.begin(),
+          guests.size() == 1 ? "" : " and " + plural(guests.size() - 1, "other guest"));
+    }
     return conversion;
   };
   auto conversion = convert();
-  if (!conversion) conversion.error().kind = Error::Kind::kIo;
+  if (conversion) return conversion;
+  if (const int code = conversion.error().code; code == ENOSPC || code == EDQUOT) {
+    return with_hint(io_error("cannot write a temporary history: too little free space", code),
+                     kTemporarySpaceHint);
+  }
+  conversion.error().kind = Error::Kind::kIo;
   return conversion;
 }
 
@@ -47,17 +58,13 @@ std::string describe_files(const std::string& path, const LogFiles& files,
   const std::size_t rotated = files.inputs.size() - (files.inputs.front().name == name ? 1 : 0);
   if (rotated != 0) text += ", and " + plural(rotated, "rotated file");
   if (files.omits_oldest) text += " (the others need 'vxs ingest')";
-  if (result.counts.start_us && result.end_us) {
-    const auto time = [](std::int64_t us) {
-      return store::reader::format_local_time(us / kSecondUs * kSecondUs);
-    };
-    text += fmt::format(", from {} to {}", time(*result.counts.start_us), time(*result.end_us));
-  }
+  if (const auto start_us = result.counts.start_us)
+    text += ", from " + store::reader::format_local_time(*start_us / kSecondUs * kSecondUs);
   if (!source.has_times()) {
     text += fmt::format("{}; {}", source.is_partial ? " of part of the tree" : "", kTreeLimits);
   } else {
-    text += fmt::format("; it cannot show program names{} or the causes of conflicts",
-                        source.is_partial ? ", older VMs and nodes," : "");
+    text += fmt::format("; it cannot show {} or conflict causes",
+                        source.is_partial ? "older VMs, program names" : "program names");
   }
   if (source.kind == store::HistorySource::Kind::kTraceLog) text += "; guests can forge its lines";
   for (const std::string& caveat : source.describe_caveats()) text += "; " + caveat;
@@ -84,16 +91,21 @@ Result<Conversion> convert_file(const std::string& path, const std::string& conf
   }
   ingest::Warnings warnings;
   const LogFiles files = VXS_TRY(open_log_files(path, warnings));
-  return write_temporary_history(config_file, [&](NewHistory& history) -> Result<std::string> {
-    const auto result = ingest::ingest(files.inputs, local_ingest_options(), history, warnings);
-    if (result) return describe_files(path, files, *result, warnings);
-    if (result.error().kind != Error::Kind::kRejected) return tl::unexpected(result.error());
-    return with_hint(result.error(),
-                     ingest::detect_format(files.inputs.front().text)
-                         ? "use 'vxs ingest', which has more options"
-                         : "-R also reads a history or a report; unpack an archive first, and "
-                           "clone a bundle with 'git clone --mirror FILE'");
-  });
+  bool is_excerpt = false;
+  auto conversion =
+      write_temporary_history(config_file, [&](NewHistory& history) -> Result<std::string> {
+        const auto result = ingest::ingest(files.inputs, local_ingest_options(), history, warnings);
+        is_excerpt = result && result->source.is_excerpt();
+        if (result) return describe_files(path, files, *result, warnings);
+        if (result.error().kind != Error::Kind::kRejected) return tl::unexpected(result.error());
+        return with_hint(result.error(),
+                         ingest::detect_format(files.inputs.front().text)
+                             ? "use 'vxs ingest', which has more options"
+                             : "-R also reads a history or a report; unpack an archive first, and "
+                               "clone a bundle with 'git clone --mirror FILE'");
+      });
+  if (conversion) conversion->is_excerpt = is_excerpt;
+  return conversion;
 }
 
 Result<Conversion> convert_present_tree(const std::string& socket, const std::string& reason,
@@ -119,7 +131,8 @@ Result<Conversion> convert_stock_daemon(const std::string& socket, const std::st
   if (!*log) return convert_present_tree(socket, "there is no history", config_file);
   auto conversion = convert_file(**log, config_file);
   if (!conversion) return convert_present_tree(socket, conversion.error().message, config_file);
-  conversion->note += fmt::format("; for the present tree, use '-R {}'", shell_word(socket));
+  if (conversion->is_excerpt)
+    conversion->note += fmt::format("; for the present tree, use '-R {}'", shell_word(socket));
   return conversion;
 }
 

@@ -14,7 +14,8 @@ namespace vxs::tools {
 struct Conversion {
   std::shared_ptr<const TemporaryHistory> directory{};
   std::string repository{};
-  std::string note{};  ///< One line that names the source and what it cannot show.
+  std::string note{};       ///< One line that names the source and what it cannot show.
+  bool is_excerpt = false;  ///< The source may omit nodes or VMs.
 };
 
 /// Returns true for a file that leads to a daemon, such as its socket.

@@ -101,6 +101,10 @@ Result<LogFiles> open_log_files(const std::string& path, ingest::Warnings& warni
       skip(name, "the file that follows it is missing");
     auto file = MappedInput::open(name);
     if (file && file->text().empty()) continue;
+    if (const auto advice = file ? ingest::unpacking_advice(file->text()) : ""; !advice.empty()) {
+      skip(name, "skipped this file, which is " + std::string(advice));
+      continue;
+    }
     const auto found = file ? ingest::detect_format(file->text()) : std::nullopt;
     if (!found || found == Format::kDump || (format && found != format)) {
       skip(name, file ? "skipped this file, which is not in the format of the log"

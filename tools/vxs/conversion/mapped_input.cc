@@ -56,7 +56,8 @@ Result<Descriptor> expand_input(Descriptor source, const std::string& name) {
     total += bytes.size();
     if (total > kMaxExpandedBytes) return io_error("cannot read " + name + ": it exceeds 4 GiB");
     if (const auto written = write_fully(copy.get(), bytes); !written)
-      return os_error("cannot write a temporary copy of", name, written.error());
+      return with_hint(os_error("cannot write a temporary copy of", name, written.error()),
+                       kTemporarySpaceHint);
   }
   const int read_errno = errno;
   int code = Z_OK;

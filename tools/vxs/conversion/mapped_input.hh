@@ -9,6 +9,8 @@
 
 namespace vxs::tools {
 
+inline constexpr const char* kTemporarySpaceHint = "set TMPDIR to a directory with more space";
+
 /// A read-only mapping. Move-only. Truncating the file while it is mapped causes SIGBUS.
 class MappedInput {
  public:

@@ -40,10 +40,17 @@ NewHistory::~NewHistory() {
   if (is_unfinished_) std::filesystem::remove_all(path_, ignored);
 }
 
+void NewHistory::limit_size(const std::string& directory) {
+  guest_quota_bytes_ = std::uint64_t{16} << 20U;  // About 15,000 ordinary writes.
+  limited_env_ = std::make_unique<KeepFreeEnv>(*env_);
+  limited_env_->set_limit({.percent = 0, .mib = 0});
+  limited_env_->reserve([bytes = env_->space(directory).free / 2] { return bytes; });
+}
+
 Result<void> NewHistory::open(const ingest::Snapshot& snapshot) {
   VXS_TRY(create_directory());
   is_unfinished_ = true;
-  // Every change gets its own commit, however fast a guest wrote.
+  // Within the quota, every change gets its own commit, however fast a guest wrote.
   const store::HistoryOptions options{
       .repository = path_,
       .host = "unknown",
@@ -51,10 +58,11 @@ Result<void> NewHistory::open(const ingest::Snapshot& snapshot) {
       .version = std::string(version()),
       .sync = false,
       .squash_rate = 0,
-      .guest_burst_bytes = 0,
+      .guest_burst_bytes = guest_quota_bytes_,
+      .guest_bytes_per_day = guest_quota_bytes_ / 16,  // A log can cover months.
       .redact = redaction_rules_,
       .record_watches = store::parse_history_source(snapshot.boot_id).has_times()};
-  writer_ = VXS_TRY(store::open_history_writer(*env_, options));
+  writer_ = VXS_TRY(store::open_history_writer(limited_env_ ? *limited_env_ : *env_, options));
   const store::SystemState no_watches;
   return writer_->add_snapshot(snapshot.tree, 1, snapshot.time_us, 0, 0, 0, snapshot.reason,
                                snapshot.domains,
@@ -77,6 +85,8 @@ Result<void> NewHistory::add_reset(const store::StartRecord& start) {
 }
 
 Result<void> NewHistory::finish() {
+  VXS_TRY(writer_->flush_aggregate(store::HistoryWriter::kShutdownTime));
+  for (const DomId domid : writer_->take_newly_over_quota()) over_quota_.insert(domid);
   VXS_TRY(writer_->publish());
   for (bool has_work = true; has_work;) has_work = VXS_TRY(writer_->maintain());
   VXS_TRY(writer_->remove_superseded_packs());

@@ -2,10 +2,12 @@
 #pragma once
 
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "store/base/env.hh"
+#include "store/base/keep_free.hh"
 #include "tools/vxs/ingest/ingest.hh"
 
 namespace vxs::store {
@@ -25,6 +27,12 @@ class NewHistory final : public ingest::HistorySink {
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
 
+  /// Applies a history quota to each guest, and makes writes fail with ENOSPC once half of the free
+  /// space in `directory` is used. Call it before open().
+  void limit_size(const std::string& directory);
+  /// The guests that exceeded that quota. Valid after finish().
+  [[nodiscard]] const std::set<DomId>& over_quota() const noexcept { return over_quota_; }
+
   Result<void> open(const ingest::Snapshot& snapshot) override;
   Result<void> add_gap(Seq seq, std::int64_t time_us, std::string_view reason) override;
   Result<void> add(const store::Record& record) override;
@@ -39,7 +47,10 @@ class NewHistory final : public ingest::HistorySink {
   bool may_number_;
   std::vector<std::string> redaction_rules_;
   bool is_unfinished_ = false;
+  std::uint64_t guest_quota_bytes_ = 0;
+  std::set<DomId> over_quota_;
   std::unique_ptr<Env> env_ = make_posix_env();
+  std::unique_ptr<KeepFreeEnv> limited_env_;
   std::unique_ptr<store::HistoryWriter> writer_;
 };
 

@@ -1,95 +1,160 @@
 #include "tools/vxs/conversion/running_daemon.hh"
 
+#include <fcntl.h>
 #include <fmt/format.h>
+#include <poll.h>
 
 #include <algorithm>
-#include <atomic>
 #include <cerrno>
 #include <chrono>
 #include <filesystem>
-#include <functional>
-#include <future>
 #include <thread>
 #include <utility>
 #include <vector>
 
-#include "daemon/client/query/open_store.hh"
 #include "daemon/client/query/queries.hh"
+#include "protocol/wire.hh"
+#include "store/base/text.hh"
+#include "store/base/unix_socket.hh"
 #include "tools/vxs/ingest/dump.hh"
-
-extern "C" {  // xenstore.h has no C++ linkage guard.
-#include <xenstore.h>
-}
 
 namespace vxs::tools {
 namespace {
 
-using ProgressCounter = std::atomic<std::uint64_t>;
+using protocol::MessageType;
 
-/// Runs `work` on another thread, because libxenstore has no timeouts, and abandons that thread if
-/// its counter stops increasing. `work` must therefore own its data.
-Result<void> run_with_store(const std::string& socket,
-                            std::function<Result<void>(xs_handle*, ProgressCounter&)> work) {
-  const auto progress = std::make_shared<ProgressCounter>(0);
-  std::packaged_task<Result<void>()> task([socket, progress, work = std::move(work)] {
-    const auto handle = client::open_store(socket);
-    return handle ? work(handle->get(), *progress) : tl::make_unexpected(handle.error());
-  });
-  auto result = task.get_future();
-  std::thread thread(std::move(task));
-  for (std::uint64_t seen = 0;
-       result.wait_for(client::kReplyTimeout) != std::future_status::ready;) {
-    const std::uint64_t reached = *progress;
-    if (std::exchange(seen, reached) != reached) continue;
-    thread.detach();
-    return io_error(fmt::format("the daemon at {} has stopped replying", socket), ETIMEDOUT);
+/// A client without libxenstore, which has no timeouts, and which closes the connection when
+/// oxenstored sends a directory listing of more than 4,096 bytes.
+class WireConnection {
+ public:
+  /// The payload, or the name of the daemon's error.
+  using Reply = Result<std::string, std::string>;
+
+  static Result<WireConnection> open(const std::string& address) {
+    if (address == kXenbusDevice || address == "/proc/xen/xenbus") {
+      Descriptor device(::open(address.c_str(), O_RDWR | O_CLOEXEC));
+      if (!device) return os_error("cannot connect to", address, errno);
+      return WireConnection(address, std::move(device));
+    }
+    const auto deadline = std::chrono::steady_clock::now() + client::kReplyTimeout;
+    while (std::chrono::steady_clock::now() < deadline) {
+      auto socket = connect_unix(address, SOCK_STREAM);
+      if (socket) return WireConnection(address, *std::move(socket));
+      if (socket.error() != EAGAIN) return os_error("cannot connect to", address, socket.error());
+      std::this_thread::sleep_for(std::chrono::milliseconds(10));  // The backlog is full.
+    }
+    return timeout_error(address);
   }
-  thread.join();
-  return result.get();
-}
+
+  /// Appends the final NUL to `arguments`. Fails only if the connection is no longer usable.
+  Result<Reply> call(MessageType type, const std::string& arguments) {
+    constexpr std::size_t kMaxReplyBytes = std::size_t{64} << 20U;
+    std::string request;
+    if (!protocol::append_frame(request, type, 0, 0, arguments + '\0')) return refusal("E2BIG");
+    // The previous request has been answered, so this one fits into the buffer.
+    ssize_t sent = ::send(descriptor_.get(), request.data(), request.size(), MSG_NOSIGNAL);
+    if (sent < 0 && errno == ENOTSOCK)
+      sent = ::write(descriptor_.get(), request.data(), request.size());
+    if (std::cmp_not_equal(sent, request.size())) return closed_error();
+    const std::string header_bytes = VXS_TRY(receive(protocol::kHeaderSize));
+    const protocol::Header header = protocol::decode_frame(header_bytes).header;
+    if (header.len > kMaxReplyBytes)
+      return io_error(fmt::format("the daemon at {} sent an invalid reply", address_), EPROTO);
+    std::string payload = VXS_TRY(receive(header.len));
+    if (header.type != static_cast<std::uint32_t>(type))
+      return refusal(payload.substr(0, payload.find('\0')));
+    return Result<Reply>(tl::in_place, std::move(payload));
+  }
+
+  static Result<Reply> refusal(std::string error) {
+    return Result<Reply>(tl::in_place, tl::unexpect, std::move(error));
+  }
+
+ private:
+  WireConnection(std::string address, Descriptor descriptor)
+      : address_(std::move(address)), descriptor_(std::move(descriptor)) {}
+
+  static tl::unexpected<Error> timeout_error(const std::string& address) {
+    return io_error(fmt::format("the daemon at {} has stopped replying", address), ETIMEDOUT);
+  }
+  [[nodiscard]] tl::unexpected<Error> closed_error() const {
+    return io_error(fmt::format("the daemon at {} closed the connection", address_), ECONNRESET);
+  }
+
+  Result<std::string> receive(std::size_t size) {
+    std::string bytes(size, '\0');
+    for (std::size_t done = 0; done < size;) {
+      pollfd input{descriptor_.get(), POLLIN, 0};
+      const int ready = ::poll(&input, 1, static_cast<int>(client::kReplyTimeout.count()));
+      if (ready == 0) return timeout_error(address_);
+      const ssize_t count = ready < 0 ? -1 : ::read(input.fd, bytes.data() + done, size - done);
+      if (count < 0 && (errno == EINTR || errno == EAGAIN)) continue;
+      if (count <= 0) return closed_error();
+      done += static_cast<std::size_t>(count);
+    }
+    return bytes;
+  }
+
+  std::string address_;
+  Descriptor descriptor_;
+};
 
 /// Asks the daemon itself: a pid file can be stale, and the process that created the socket has
 /// usually exited. Only oxenstored acknowledges an unknown command.
 Result<bool> is_oxenstored(const std::string& socket) {
-  const auto is_acknowledged = std::make_shared<bool>(false);
-  VXS_TRY(run_with_store(socket, [is_acknowledged](xs_handle* handle, ProgressCounter&) {
-    std::string command = "vxs-identify", data;
-    const client::MallocPtr<char> reply(xs_control_command(handle, command.data(), data.data(), 0));
-    *is_acknowledged = reply && std::string_view(reply.get()) == "OK";
-    return Result<void>();
-  }));
-  return *is_acknowledged;
+  WireConnection connection = VXS_TRY(WireConnection::open(socket));
+  const auto reply = VXS_TRY(connection.call(MessageType::kControl, "vxs-identify"));
+  return reply && *reply == std::string_view("OK\0", 3);
 }
 
-protocol::PermEntry to_perm_entry(const xs_permissions& entry) {
-  using protocol::Access;
-  const bool can_read = (entry.perms & XS_PERM_READ) != 0;
-  const Access writable = can_read ? Access::kBoth : Access::kWrite;
-  const Access other = can_read ? Access::kRead : Access::kNone;
-  return {.domid = static_cast<DomId>(entry.id),
-          .access = (entry.perms & XS_PERM_WRITE) != 0 ? writable : other};
-}
-
-/// Adds one node to `tree`, and its children to `pending`. Returns an errno value, or 0.
-int copy_present_node(xs_handle* handle, const std::string& path, PresentTree& tree,
-                      std::vector<std::string>& pending) {
-  unsigned size = 0, count = 0;
-  if (path != "/") {
-    const client::MallocPtr<void> value(xs_read(handle, XBT_NULL, path.c_str(), &size));
-    if (!value) return errno;
-    const client::MallocPtr<xs_permissions> listed(
-        xs_get_permissions(handle, XBT_NULL, path.c_str(), &count));
-    if (!listed) return errno;
-    std::vector<protocol::PermEntry> entries(count);
-    std::transform(listed.get(), listed.get() + count, entries.begin(), to_perm_entry);
-    if (!ingest::add_listed_node(tree.state, path, {static_cast<const char*>(value.get()), size},
-                                 entries))
-      return EINVAL;
+/// Returns the names of the children, each followed by a NUL.
+Result<WireConnection::Reply> list_present_node(WireConnection& connection,
+                                                const std::string& path) {
+  auto whole = connection.call(MessageType::kDirectory, path);
+  if (!whole || whole->has_value() || whole->error() != "E2BIG") return whole;
+  // Each part starts with the node's generation, and the last one ends with an empty name.
+  constexpr int kMaxRestarts = 16;
+  std::string names, generation;
+  for (int restarts = 0; restarts <= kMaxRestarts;) {
+    auto reply =
+        connection.call(MessageType::kDirectoryPart, path + '\0' + std::to_string(names.size()));
+    if (!reply || !reply->has_value()) return reply;
+    std::string_view part = **reply;
+    const std::string_view current = consume_until(part, '\0');
+    if (part.empty()) break;
+    if (!names.empty() && current != generation) {
+      names.clear();
+      ++restarts;
+      continue;
+    }
+    generation = current;
+    names += part;
+    if (part.size() == 1 || part[part.size() - 2] == '\0') {
+      names.pop_back();
+      return Result<WireConnection::Reply>(tl::in_place, std::move(names));
+    }
   }
-  const client::MallocPtr<char*> names(xs_directory(handle, XBT_NULL, path.c_str(), &count));
-  if (!names) return errno;
-  for (unsigned i = count; i-- > 0;) {
-    const std::string name = names.get()[i];
+  return WireConnection::refusal("EAGAIN");
+}
+
+/// Adds one node to `tree`, and its children to `pending`. Returns the name of an error, or "".
+Result<std::string> copy_present_node(WireConnection& connection, const std::string& path,
+                                      PresentTree& tree, std::vector<std::string>& pending) {
+  if (path != "/") {
+    const auto value = VXS_TRY(connection.call(MessageType::kRead, path));
+    if (!value) return value.error();
+    const auto perms = VXS_TRY(connection.call(MessageType::kGetPerms, path));
+    if (!perms) return perms.error();
+    // oxenstored accepts any number as a domid. Such permissions remain unknown.
+    const auto entries =
+        protocol::parse_perm_entries(*perms).value_or(std::vector<protocol::PermEntry>());
+    if (!ingest::add_listed_node(tree.state, path, *value, entries)) return std::string("EINVAL");
+  }
+  const auto names = VXS_TRY(list_present_node(connection, path));
+  if (!names) return names.error();
+  const auto first = std::ssize(pending);
+  for (std::string_view rest = *names; !rest.empty();) {
+    const std::string_view name = consume_until(rest, '\0');
     std::string child = fmt::format("{}/{}", path == "/" ? "" : path, name);
     if (child.starts_with("/@")) continue;  // oxenstored lists the special nodes.
     if (!name.empty() && name.find('/') == std::string::npos && ingest::absolute_path(child, 0)) {
@@ -98,7 +163,8 @@ int copy_present_node(xs_handle* handle, const std::string& path, PresentTree& t
       ++tree.skipped;
     }
   }
-  return 0;
+  std::reverse(pending.begin() + first, pending.end());
+  return std::string();
 }
 
 }  // namespace
@@ -135,26 +201,21 @@ Result<std::optional<std::string>> find_current_access_log(const std::string& so
   return std::optional(std::move(log));
 }
 
-Result<std::shared_ptr<PresentTree>> read_present_tree(const std::string& socket) {
-  auto tree = std::make_shared<PresentTree>();
-  const auto copy = [tree, socket](xs_handle* handle, ProgressCounter& progress) -> Result<void> {
-    for (std::vector<std::string> pending{"/"}; !pending.empty(); ++progress) {
-      if (tree->state.bytes() > ingest::WorkingTree::kMaxBytes) {
-        tree->skipped += pending.size();
-        break;
-      }
-      const std::string path = std::move(pending.back());
-      pending.pop_back();
-      const int error = copy_present_node(handle, path, *tree, pending);
-      // libxenstore reports the end of the stream as EBADF.
-      if (error == EBADF || error == EPIPE || error == ECONNRESET)
-        return io_error(fmt::format("the daemon at {} closed the connection", socket), ECONNRESET);
-      if (error != 0 && path == "/") return os_error("cannot list the nodes at", socket, error);
-      if (error != 0 && error != ENOENT) ++tree->skipped;
+Result<std::unique_ptr<PresentTree>> read_present_tree(const std::string& socket) {
+  WireConnection connection = VXS_TRY(WireConnection::open(socket));
+  auto tree = std::make_unique<PresentTree>();
+  for (std::vector<std::string> pending{"/"}; !pending.empty();) {
+    if (tree->state.bytes() > ingest::WorkingTree::kMaxBytes) {
+      tree->skipped += pending.size();
+      break;
     }
-    return {};
-  };
-  VXS_TRY(run_with_store(socket, copy));
+    const std::string path = std::move(pending.back());
+    pending.pop_back();
+    const std::string error = VXS_TRY(copy_present_node(connection, path, *tree, pending));
+    if (!error.empty() && path == "/")
+      return io_error(fmt::format("cannot list the nodes at {}: {}", socket, error));
+    if (!error.empty() && error != "ENOENT") ++tree->skipped;
+  }
   return tree;
 }
 

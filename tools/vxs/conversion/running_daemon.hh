@@ -29,6 +29,6 @@ struct PresentTree {
 
 /// Reads all nodes, one at a time, so the result is not atomic. Errors: kIo, also if the daemon
 /// stops replying.
-[[nodiscard]] Result<std::shared_ptr<PresentTree>> read_present_tree(const std::string& socket);
+[[nodiscard]] Result<std::unique_ptr<PresentTree>> read_present_tree(const std::string& socket);
 
 }  // namespace vxs::tools

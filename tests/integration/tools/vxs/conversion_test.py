@@ -5,6 +5,7 @@ import gzip
 import json
 import lzma
 import os
+import random
 import re
 import shlex
 import signal
@@ -109,6 +110,49 @@ class FileTest(ConversionTest):
         self.assertEqual(self.vxs("-R whole log").stdout, expected)
         (self.directory / "own.log.5").unlink()
         self.assertRegex(self.vxs("-R own.log log").stderr, "own.log.6: .* is missing")
+        (self.directory / "whole.1").rename(self.directory / "whole.1.xz")
+        self.write("whole.1.xz", [lzma.compress(LINES[0])])
+        self.assertRegex(self.vxs("-R whole log").stderr, "whole.1.xz: .*decompress it with 'xz -dk'")
+
+    def verdicts(self, lines):
+        """Returns the verdicts on the host and on all VMs but dom99, and the note."""
+        self.write(LOG, lines)
+        host = self.vxs(f"--json -R {LOG} why", (0, 1))
+        rows = json_lines(host) + json_lines(self.vxs(f"--json -R {LOG} vms"))
+        verdicts = [[row[key] for key in ("domid", "vm", "state_description", "verdict", "summary")]
+                    for row in rows if row.get("domid") not in (None, 99)]
+        self.assertGreater(len(verdicts), 10)
+        return verdicts, host.stderr
+
+    @staticmethod
+    def with_guest(requests):
+        """Adds dom99 to the recording, and spreads its requests over the second half."""
+        half = len(LINES) // 2
+        setup = ["mkdir /local/domain/99 ", "setperms /local/domain/99 n0 r99 ", "write /local/domain/99/name evil",
+                 "mkdir /local/domain/99/data ", "setperms /local/domain/99/data n99 "]
+        added = [(half, f"D0 {request}") for request in setup] + [(half, "D99 newconn")]
+        added += [(half + n * half // len(requests), f"D99{request}") for n, request in enumerate(requests)]
+        lines = list(LINES)
+        for index, record in reversed(added):
+            line = LINES[index][:26] + record.encode()
+            lines.insert(index, (line if len(line) < 180 else line[:177] + b"..") + b"\n")
+        return lines
+
+    def test_a_guest_changes_no_other_verdict(self):
+        operations = ["debug", "watch", "unwatch", "introduce", "release", "resume", "reset watches", "settarget",
+                      "error", "w event", "invalid", *["write", "mkdir", "rm", "setperms"] * 3]
+        paths = sorted({path.decode() for path in re.findall(rb" (/[\w/-]+) ", b"".join(LINES))})
+        texts = ["", "bogus", "EACCES", "EAGAIN", "EQUOTA", "6", "99 12", "n99", "n12", "@releaseDomain", "/local",
+                 "data/x", "data/" + "a" * 200, "a!b", "Live update begin", "rate-limiting", r"\n\027"]
+        pick = random.Random(1).choice
+        requests = [f"{pick(['', '', '.7'])} {pick(operations)} {pick(pick([paths, texts]))} {pick(texts)} "
+                    for _ in range(3000)]
+        self.assertEqual(self.verdicts(self.with_guest(requests))[0], self.verdicts(self.with_guest([]))[0])
+
+    def test_a_flood_loses_only_the_changes_of_its_author(self):
+        verdicts, note = self.verdicts(self.with_guest([f" write data{'/a' * 62} {n}" for n in range(4000)]))
+        self.assertIn("dom99 wrote too much", note)
+        self.assertEqual(verdicts, self.verdicts(self.with_guest([]))[0])
 
     def test_a_dump_is_read_alone_and_redacted(self):
         self.write("dump", DUMP)
@@ -260,6 +304,20 @@ class DaemonTest(ConversionTest):
         self.assertNotEqual(nodes["/vm/a/vncpasswd"]["value"], "hunter2")
         self.assertEqual(sum(path.startswith("/large/") for path in nodes), 500)
 
+    def test_long_listings_of_oxenstored(self):
+        self.start_stock("ocaml")
+        for number in range(500):
+            self.client.call(Type.WRITE, f"/large/{number:040}", "")
+        self.client.call(Type.SET_PERMS, "/large", "n0", "r70000")
+        result = self.vxs(f"-R {self.run_dir}/socket ls /large")
+        self.assertEqual(len(set(re.findall(r"\d{40}", result.stdout))), 500)
+        self.assertNotIn("could not be read", result.stderr)
+
+    def test_a_small_temporary_directory(self):
+        self.write(LOG, LINES)
+        self.launcher = [*UNSHARE, "sh", "-c", 'mount -t tmpfs -o size=256k none "$TMPDIR" && exec "$@"', "sh"]
+        self.assertRegex(self.vxs(f"-R {LOG} why", (3,)).stderr, "too little free space\n.*set TMPDIR")
+
     def serve_faulty_tree(self, replies):
         """Imitates C xenstored with the nodes /a and /b. `replies` has the error for /b, or None to hang."""
         listener = self.enterContext(socket.socket(socket.AF_UNIX))
@@ -290,6 +348,8 @@ class DaemonTest(ConversionTest):
         self.assertNotIn("could not be read", self.vxs("why").stderr)
         replies[0] = b"EACCES\0"
         self.assertRegex(self.vxs("why", (5,)).stderr, "1 subtree could not be read\n.*cannot diagnose the host")
+        replies[0] = b"E2BIG\0"
+        self.assertIn("1 subtree could not be read", self.vxs("why", (5,)).stderr)
         replies[0] = None
         self.assertIn("has stopped replying", self.vxs("why", (3,)).stderr)
 
