@@ -14,8 +14,10 @@
 
 #include "daemon/client/query/queries.hh"
 #include "protocol/wire.hh"
+#include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/unix_socket.hh"
+#include "store/xen/paths.hh"
 #include "tools/vxs/ingest/dump.hh"
 
 namespace vxs::tools {
@@ -99,14 +101,6 @@ class WireConnection {
   Descriptor descriptor_;
 };
 
-/// Asks the daemon itself: a pid file can be stale, and the process that created the socket has
-/// usually exited. Only oxenstored acknowledges an unknown command.
-Result<bool> is_oxenstored(const std::string& socket) {
-  WireConnection connection = VXS_TRY(WireConnection::open(socket));
-  const auto reply = VXS_TRY(connection.call(MessageType::kControl, "vxs-identify"));
-  return reply && *reply == std::string_view("OK\0", 3);
-}
-
 /// Returns the names of the children, each followed by a NUL.
 Result<WireConnection::Reply> list_present_node(WireConnection& connection,
                                                 const std::string& path) {
@@ -168,6 +162,28 @@ Result<std::string> copy_present_node(WireConnection& connection, const std::str
 }
 
 }  // namespace
+
+// Asks the daemon itself: a pid file can be stale, and the process that created the socket has
+// usually exited. Only oxenstored acknowledges an unknown command.
+Result<bool> is_oxenstored(const std::string& socket) {
+  WireConnection connection = VXS_TRY(WireConnection::open(socket));
+  const auto reply = VXS_TRY(connection.call(MessageType::kControl, "vxs-identify"));
+  return reply && *reply == std::string_view("OK\0", 3);
+}
+
+Result<std::map<DomId, std::string>> list_present_guests(const std::string& socket) {
+  WireConnection connection = VXS_TRY(WireConnection::open(socket));
+  const std::string parent(xen::kDomainsPath);
+  const auto names = VXS_TRY(list_present_node(connection, parent));
+  if (!names) return io_error(fmt::format("cannot list {}: {}", parent, names.error()));
+  std::map<DomId, std::string> guests;
+  for (std::string_view rest = *names; !rest.empty();) {
+    const DomId domid = parse_integer<DomId>(consume_until(rest, '\0')).value_or(0);
+    auto name = VXS_TRY(connection.call(MessageType::kRead, xen::domain_path(domid, "name")));
+    if (domid != 0 && name) guests.emplace(domid, *std::move(name));
+  }
+  return guests;
+}
 
 Result<std::string> find_access_log() {
   Result<std::string> found = not_found("oxenstored has no access log in /var/log/xen or /var/log");

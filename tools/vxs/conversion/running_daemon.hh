@@ -2,10 +2,12 @@
 #pragma once
 
 #include <cstddef>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 
+#include "protocol/ids.hh"
 #include "store/base/result.hh"
 #include "tools/vxs/ingest/history_sink.hh"
 
@@ -13,6 +15,12 @@ namespace vxs::tools {
 
 /// Leads to the daemon from a domain that does not have its socket.
 inline constexpr const char* kXenbusDevice = "/dev/xen/xenbus";
+
+/// REQUIRES: the daemon at `socket` is a stock daemon. Errors: kIo.
+[[nodiscard]] Result<bool> is_oxenstored(const std::string& socket);
+
+/// Returns the names of the guests that exist now. Errors: kIo.
+[[nodiscard]] Result<std::map<DomId, std::string>> list_present_guests(const std::string& socket);
 
 /// Returns the most recently written access log at Debian's or XCP-ng's path, which may be left
 /// over from an earlier daemon. Errors: kNotFound, kIo.
