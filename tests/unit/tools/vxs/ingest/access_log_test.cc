@@ -130,8 +130,8 @@ TEST(AccessLogTest, GuestThatDelaysItsErrorsChangesOnlyWhatItMay) {
        "D5 write name x", "D5 rm /local ", "D5 setperms /shared n5 ", "D5 setperms data n6 ",
        "D5.1 write /hotplug-error x", "D5 write /shared 1", "D7 write /local/domain/5/data 2"})});
   EXPECT_EQ(log.values(), (Lines{"/local/domain/5/data=2", "/local/domain/6/name=b", "/shared=1"}));
-  EXPECT_EQ(log.perms("/shared"), "n0,w5");
-  EXPECT_EQ(log.perms("/local/domain/5/data"), "n5");
+  EXPECT_EQ(log.perms("/shared"), "n0,w5#1");
+  EXPECT_EQ(log.perms("/local/domain/5/data"), "n5#1");
   const Ingested excerpt({access_log({"D5 write /local/domain/6/name x", "D5 write data 1"})});
   EXPECT_EQ(excerpt.values(), Lines{"/local/domain/5/data=1"});
 }
