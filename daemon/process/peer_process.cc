@@ -194,12 +194,16 @@ std::string describe_parent(pid_t pid, uid_t uid, CommandNameReader& parent_name
 CallingProcess find_calling_process(pid_t pid, CommandNameReader& parent_names) {
   constexpr int kMaxAncestors = 8;
   CallingProcess caller;
+  bool is_found = false;
   for (int i = 0; i < kMaxAncestors; ++i) {
     pid = read_parent_pid(pid);
     if (pid <= 1) break;
-    caller = {pid, parent_names.read(pid)};
+    std::string name = parent_names.read(pid);
+    // A subshell has the name of its script, but a new pid each time.
+    if (is_found && (name.empty() || name != caller.command)) break;
+    caller = {pid, std::move(name)};
     const bool is_inline_shell = parent_names.scripts().is_inline_shell(pid, caller.command);
-    if (!is_inline_shell && !is_command_wrapper(caller.command)) break;
+    if (!is_inline_shell && !is_command_wrapper(caller.command)) is_found = true;
   }
   return caller;
 }

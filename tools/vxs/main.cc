@@ -58,8 +58,9 @@ int run_command(const Command& command, Context& context) {
   if (copy && !context.json()) copy->print_note();
   const int exit_code = command.action(context);
   // The web UI shows this above each view. After a failure, it would become part of the error.
-  if (context.source.inherits_conversion() && exit_code == kExitOk)
-    print_error("note: " + context.source.conversion_note());
+  const std::string note = context.source.conversion_note();
+  if (context.source.is_subquery() && !note.empty() && exit_code == kExitOk)
+    print_error("note: " + note);
   if (!copy || !context.json()) return exit_code;
   if (exit_code == kExitOk || context.out.has_output()) {
     context.out.write(copy->json_note());

@@ -119,13 +119,14 @@ Result<Revision> parse_base_revision(const Repository& repository, std::string_v
     // A saved history ends in the past, so "1h" and "07:24" are relative to its end.
     const auto head = repository.main_head().and_then(
         [&](const ObjectId& id) { return read_commit(repository, id); });
+    if (head && !head->source().has_times())
+      return not_found(fmt::format("cannot use the time '{}': the source has no past", text));
     std::int64_t head_us = 0;
     if (head) {
       const CommitHead newest = VXS_TRY(read_commit_head(repository, head->id));
       head_us = time_reached(repository, newest).value_or(newest.time_us);
     }
-    if (head && head->source().has_times() &&
-        (head->source().is_ingested() || repository.is_saved())) {
+    if (head && (head->source().is_ingested() || repository.is_saved())) {
       revision = parse_simple_revision(text, head_us / kSecondUs);
     }
     if (head && revision && revision->from_us > head_us) {

@@ -56,6 +56,12 @@ tl::unexpected<Error> vm_not_found(const Repository& repository, const ObjectId&
   }
   const ObjectId head = repository.main_head().value_or(as_of);
   const auto last = read_commit_head(repository, as_of);
+  if (const auto source = history_source(repository);
+      source && source->is_excerpt() && as_of == head) {
+    return not_found(fmt::format("cannot find VM '{}': it is not in this {}, which is partial",
+                                 text, source->has_times() ? "log" : "dump"),
+                     "if the VM still exists, use '-R /run/xenstored/socket' in dom0");
+  }
   const auto missing = find_missing(repository, head);
   return not_found(
       fmt::format("cannot find VM '{}' in the history{}{}", text,

@@ -151,6 +151,7 @@ reader::ChainQuery blamed_range(const std::vector<reader::BlamedNode>& nodes, Se
 }
 
 int run(Context& context, const BlameOptions& options) {
+  if (options.revision.empty()) require_node(context, options.path);
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
   const auto found = find_past_node(context, *repository, options.path, options.revision,

@@ -49,10 +49,13 @@ int run(Context& context, const LogOptions& raw_options) {
     return report(context, invalid("--graph cannot be combined with --follow, except with --json"));
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  if (raw_options.style.follow && !context.source.conversion_note().empty() &&
-      !context.source.inherits_conversion()) {
-    return report(context, rejected("cannot use --follow: this source is read only once",
-                                    "to see which nodes change, run 'xenstore-watch /'"));
+  // The web UI always follows the history, and states the limits of its source itself.
+  if (raw_options.style.follow && !context.source.is_subquery()) {
+    const char* const hint = "to see which nodes change, run 'xenstore-watch /'";
+    if (!context.source.conversion_note().empty())
+      return report(context, rejected("cannot use --follow: this source is read only once", hint));
+    if (context.source.is_rolled_back())
+      return report(context, rejected("cannot use --follow: no daemon writes this history", hint));
   }
   LogOptions options = raw_options;
   if (const auto count = take_count_operand(options.selection.operands))

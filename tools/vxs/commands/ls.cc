@@ -116,6 +116,7 @@ class NodePrinter {
 
 template <auto Print>
 int run_node_printer(Context& context, const NodeOptions& options) {
+  if (options.revision.empty()) require_node(context, options.path);
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
   const auto found = find_past_node(context, *repository, options.path, options.revision);

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <string>
 #include <utility>
 #include <vector>
@@ -13,6 +14,7 @@
 #include "daemon/config/config.hh"
 #include "protocol/escape.hh"
 #include "store/base/memory_file.hh"
+#include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/replace_file.hh"
 #include "store/base/text.hh"
@@ -22,6 +24,7 @@
 #include "tools/vxs/commands/top_requests.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/since.hh"
+#include "tools/vxs/conversion/running_daemon.hh"
 #include "tools/vxs/health/process_usage.hh"
 #include "tools/vxs/health/usage_format.hh"
 #include "tools/vxs/output/json.hh"
@@ -102,9 +105,26 @@ std::string describe_process_usage(std::string_view prefix, const Json& pid) {
       usage->cpu_seconds, usage->age_seconds, usage->resident_bytes);
 }
 
+std::string describe_stock_daemon(const std::string& socket) {
+  const auto is_ocaml = is_oxenstored(socket);
+  if (!is_ocaml) return "daemon: unavailable\n";
+  const std::string text = fmt::format("daemon: {}\n", *is_ocaml ? "oxenstored" : "C xenstored");
+  const auto run = std::filesystem::path(socket).parent_path().parent_path();
+  for (const char* const file : {"xen/xenstored.pid", "xenstored.pid"}) {
+    const auto pid =
+        parse_integer<std::uint64_t>(trim(read_text((run / file).string()).value_or("")));
+    // The file may be stale.
+    if (pid && read_text(fmt::format("/proc/{}/comm", *pid))
+                   .value_or("")
+                   .starts_with(*is_ocaml ? "oxenstored" : "xenstored"))
+      return text + describe_process_usage("daemon.", Json(*pid));
+  }
+  return text + "daemon.cpu_seconds: unavailable\n";
+}
+
 /// Lists versions, the kinds of problems and the daemon's counters, but none of its texts. Sets
 /// `has_daemon` if the daemon has replied.
-Result<std::string> describe_report_host(const CommonOptions& common, bool& has_daemon) {
+Result<std::string> describe_report_host(const Context& context, bool& has_daemon) {
   utsname host{};
   ::uname(&host);
   const auto xen = [](const std::string& part) {
@@ -113,15 +133,20 @@ Result<std::string> describe_report_host(const CommonOptions& common, bool& has_
   std::string text = fmt::format(
       "\n=== Host\nkernel: {} {}\nxen: {}\n", numeric_version(host.release), host.machine,
       xen("major").empty() ? "none" : xen("major") + '.' + xen("minor") + xen("extra"));
-  const auto captured = VXS_TRY(capture_command("--json status", common));
+  const auto captured = VXS_TRY(capture_command("--json status", context.common));
   Json status = Json::parse(captured.first, nullptr, false);
   if (!status.is_object()) return text + "status: unavailable\n";
-  for (const Json& problem : status["problems"])
-    text += fmt::format("problem: {}\n", problem.value("problem", ""));
+  const bool is_stock = context.source.is_stock_daemon();
+  for (const Json& problem : status["problems"]) {
+    const std::string kind = problem.value("problem", "");
+    if (!is_stock || kind != "daemon-down") text += fmt::format("problem: {}\n", kind);
+  }
   has_daemon = status["daemon"].is_object();
   if (has_daemon) {
     text += describe_process_usage("daemon.", status["daemon"]["pid"]);
     text += describe_process_usage("daemon.history_", status["daemon"]["history_pid"]);
+  } else if (is_stock) {
+    text += describe_stock_daemon(VXS_TRY(context.source.configured_location()).socket);
   } else {
     text += "daemon: unavailable\n";
   }
@@ -167,7 +192,7 @@ class ReportWriter {
                     version(), filtered_.coverage);
     if (!filtered_.history.main.is_null()) summary += VXS_TRY(summarise_history());
     bool has_daemon = false;
-    if (describes_host) summary += VXS_TRY(describe_report_host(context_.common, has_daemon));
+    if (describes_host) summary += VXS_TRY(describe_report_host(context_, has_daemon));
     if (has_daemon) summary += VXS_TRY(describe_load());
     summary += "\n=== Text that --keep has added\n";
     for (const std::string& kept : anonymiser_.extra_texts())
@@ -193,6 +218,7 @@ class ReportWriter {
 
  private:
   Result<void> read_history() {
+    if (options_.since.empty() && options_.until.empty()) require_vm(context_, options_.vm);
     bool is_current = false;
     const auto repository = VXS_TRY(open_history(context_, &is_current));
     VXS_TRY(repository.main_head());

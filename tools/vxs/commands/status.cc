@@ -413,7 +413,7 @@ Json problems_json(const std::vector<Problem>& problems) {
 
 int run(Context& context, const StatusOptions& options) {
   if (options.history || context.common.names_other_history() ||
-      context.source.inherits_conversion()) {
+      (context.source.is_subquery() && !context.source.conversion_note().empty())) {
     const auto printed =
         options.history ? print_history_status(context) : print_repository_status(context, options);
     return printed ? kExitOk : report(context, printed.error());

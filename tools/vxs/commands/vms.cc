@@ -122,12 +122,14 @@ class VmLister {
     if (options_.orphans && source.is_partial) {
       return not_found(
           "cannot identify orphaned nodes: partial input does not show which domains exist",
-          "use -R with the complete output of 'xenstore-ls -fp'");
+          "use '-R /run/xenstored/socket' in dom0, or -R with the complete output of "
+          "'xenstore-ls -fp'");
     }
     if (options_.orphans && options_.vm.empty()) return not_found("no orphaned nodes");
+    const std::string what =
+        options_.vm.empty() ? "no matching VMs" : "no VM matching '" + options_.vm + "'";
     return no_results(repository_, searched,
-                      options_.vm.empty() ? "no matching VMs in the history"
-                                          : "no VM matching '" + options_.vm + "' in the history");
+                      what + (source.is_excerpt() ? " in this partial input" : " in the history"));
   }
 
  private:
@@ -301,6 +303,7 @@ class VmLister {
 };
 
 int run(Context& context, const VmsOptions& options) {
+  if (options.at.empty() && options.since.empty()) require_vm(context, options.vm);
   bool is_current = false;
   const auto repository = open_history(context, &is_current);
   if (!repository) return report(context, repository.error());

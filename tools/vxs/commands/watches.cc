@@ -308,6 +308,8 @@ Result<void> list_recorded_watches(Context& context, const WatchesOptions& optio
   }
   list.print(context, all);
   if (!list.empty()) return all ? note_missing(context, repository, {}) : Result<void>{};
+  if (!commit.source().has_times())
+    return not_found("cannot list watches: the source has only nodes");
   std::string message = "no matching watches";
   if (!options.path.empty()) {
     const std::string hint = vm_path_hint(repository, options.path);

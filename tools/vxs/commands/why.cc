@@ -186,7 +186,7 @@ class HostOverview {
     InstanceQuery query{.after_seq = since.seq, .since_us = since.time_us};
     // Someone who ingests a log wants to know about all of it.
     const auto head = VXS_TRY(reader::read_commit(repository_, investigator_.head().id));
-    const std::string scope = describe_scope(head.source());
+    const std::string scope = describe_scope(head);
     if (since_text.empty() && scope.empty()) {
       query.since_us = investigator_.now_us() - kDefaultPeriodUs;
       query.max_recent = kDefaultRecentVms;
@@ -304,18 +304,26 @@ class HostOverview {
     return {};
   }
 
-  /// Returns "web1@161" if that selects the instance and needs no quotes, and otherwise "dom7@161".
+  /// Returns the first of "web1@161" and "dom7@161" that selects the instance and needs no quotes.
+  /// A conversion prefers "web1/7" and "dom7", because rotating a log renumbers its changes.
   [[nodiscard]] std::string operand_of(const Instance& instance) const {
     const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
     std::string by_domid = vm.operand_of(vm.domid);
     const std::size_t at = by_domid.find('@');
-    if (at == std::string::npos || shell_word(vm.name) != vm.name || vm.name.starts_with('-'))
-      return by_domid;
-    const std::string by_name = vm.name + by_domid.substr(at);
-    const auto found = investigator_.find(by_name);
-    const bool is_same =
-        found && found->diagnosis.vm.domid == vm.domid && found->first_seq == instance.first_seq;
-    return is_same ? by_name : by_domid;
+    if (at == std::string::npos) return by_domid;
+    std::vector<std::string> operands;
+    const bool is_plain = shell_word(vm.name) == vm.name && !vm.name.starts_with('-');
+    if (!context_.source.conversion_note().empty()) {
+      if (is_plain) operands.push_back(fmt::format("{}/{}", vm.name, vm.domid));
+      operands.push_back(by_domid.substr(0, at));
+    }
+    if (is_plain) operands.push_back(vm.name + by_domid.substr(at));
+    for (const std::string& operand : operands) {
+      const auto found = investigator_.find(operand);
+      if (found && found->diagnosis.vm.domid == vm.domid && found->first_seq == instance.first_seq)
+        return operand;
+    }
+    return by_domid;
   }
 
   /// Returns a quoted command line that examines the same history at the same revision.
@@ -334,6 +342,7 @@ class HostOverview {
 };
 
 int run(Context& context, const WhyOptions& options) {
+  if (options.at.empty()) require_vm(context, options.vm);
   bool is_current = false;
   const auto repository = open_history(context, &is_current);
   const auto investigator = repository.and_then([&](const reader::Repository& opened) {

@@ -95,6 +95,7 @@ tl::unexpected<Error> no_entries(const reader::Repository& repository,
   append_missing(message, limits.expired);
   for (const auto& omitted : limits.omitted) message += "; " + omitted.describe();
   for (const std::string& note : limits.notes) message += "; " + note;
+  if (!VXS_TRY(reader::history_source(repository)).has_times()) message += kNoPastSuffix;
   return not_found(std::move(message));
 }
 

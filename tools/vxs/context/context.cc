@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <set>
 
+#include "daemon/client/query/queries.hh"
 #include "daemon/config/runtime_directory.hh"
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
@@ -103,6 +104,20 @@ std::string describe_report(const reader::Repository& repository) {
                      has_coverage ? head->message.reason : "part of a history");
 }
 
+void tune_libgit2() {
+  // libgit2's SHA-1 is too slow for a walk over 100,000 commits. See Repository::object().
+  git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0);
+  // Consecutive commits share nearly all their objects, but libgit2 does not cache blobs by
+  // default.
+  constexpr std::size_t kMaxCachedObjectBytes = 16 << 10;
+  constexpr ssize_t kCacheBytes = 32 << 20;
+  git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_BLOB, kMaxCachedObjectBytes);
+  git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_TREE, kMaxCachedObjectBytes);
+  git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kCacheBytes);
+  // Each week adds a pack, and libgit2 would keep a descriptor for each one.
+  git_libgit2_opts(GIT_OPT_SET_MWINDOW_FILE_LIMIT, std::size_t{512});
+}
+
 }  // namespace
 
 Result<reader::Repository> open_repository(const std::string& path,
@@ -125,12 +140,12 @@ Result<reader::Repository> open_repository(const std::string& path,
 }
 
 Result<reader::Repository> open_history(const Context& context, bool* is_current) {
+  tune_libgit2();
   const auto location = VXS_TRY(context.source.location());
   const auto member =
       context.common.names_other_history() ? std::nullopt : read_ha_member(location.socket);
   bool is_saved = false, is_synced = false;
-  const bool is_rolled_back = !member && !context.common.names_history() &&
-                              !context.source.is_temporary() && context.source.is_stock_daemon();
+  const bool is_rolled_back = !member && context.source.is_rolled_back();
   if (member && !member->is_serving() && store::read_copy_record(location.history_dir)) {
     const auto copy = HistoryCopy::read(
         config::runtime_directory(std::filesystem::path(location.socket).parent_path()),
@@ -150,17 +165,6 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
     is_saved =
         result && !*result && (!location.is_own_history || !context.common.state_dir.empty());
   }
-  // libgit2's SHA-1 is too slow for a walk over 100,000 commits. See Repository::object().
-  git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0);
-  // Consecutive commits share nearly all their objects, but libgit2 does not cache blobs by
-  // default.
-  constexpr std::size_t kMaxCachedObjectBytes = 16 << 10;
-  constexpr ssize_t kCacheBytes = 32 << 20;
-  git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_BLOB, kMaxCachedObjectBytes);
-  git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_TREE, kMaxCachedObjectBytes);
-  git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kCacheBytes);
-  // Each week adds a pack, and libgit2 would keep a descriptor for each one.
-  git_libgit2_opts(GIT_OPT_SET_MWINDOW_FILE_LIMIT, std::size_t{512});
   using Index = reader::Repository::Index;
   // This machine has built the index of a pool's copy. Its age is known, and main() reports it.
   const bool is_copy = context.source.copy().has_value();
@@ -303,7 +307,12 @@ Result<void> check_replaceable(const std::string& path) {
 
 int report(Context& context, const Error& error) {
   context.out.flush();
-  print_error(with_source(context.common, error_lines(with_permission_hint(error))));
+  Error shown = with_permission_hint(error);
+  if (client::is_stock_daemon_error(error) && shown.hint.empty()) {
+    shown.hint =
+        "'vxs why' works beside any daemon, and 'vxs top' ranks the writers in oxenstored's log";
+  }
+  print_error(with_source(context.common, error_lines(shown)));
   switch (error.kind) {
     case Error::Kind::kNotFound:
     case Error::Kind::kRejected:

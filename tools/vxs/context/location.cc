@@ -23,10 +23,16 @@
 #include "store/base/env.hh"
 #include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
+#include "store/base/plural.hh"
 #include "store/base/read_text.hh"
 #include "store/base/shell_text.hh"
 #include "store/base/text.hh"
 #include "store/history/format/expiry.hh"
+#include "store/history/format/message_parts.hh"
+#include "store/history/reader/commit.hh"
+#include "store/history/reader/repository.hh"
+#include "store/history/reader/tree_view.hh"
+#include "store/history/reader/vm.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/conversion/running_daemon.hh"
@@ -142,6 +148,23 @@ bool is_absent_history(const std::string& directory) {
          (type == fs::file_type::directory && fs::is_empty(directory, error));
 }
 
+/// Returns "2 running VMs (db1, web1)" for the guests that `logged` does not name, or "".
+std::string describe_omitted_guests(const store::reader::TreeView& logged,
+                                    const std::string& socket) {
+  constexpr std::size_t kMaxNames = 5;
+  const auto guests = list_present_guests(socket);
+  if (!guests) return {};
+  std::size_t count = 0;
+  std::string names;
+  for (const auto& [domid, name] : *guests) {
+    if (!store::reader::vm_name_in(logged, domid).empty()) continue;
+    if (++count <= kMaxNames) names += (count == 1 ? "" : ", ") + store::format_vm_name(name);
+  }
+  if (count == 0) return {};
+  return fmt::format("{} ({}{})", plural(count, "running VM"), names,
+                     count > kMaxNames ? ", ..." : "");
+}
+
 }  // namespace
 
 Source::Source(const CommonOptions& common, const Needs& needs)
@@ -150,12 +173,11 @@ Source::Source(const CommonOptions& common, const Needs& needs)
                                                                    : client::kReplyTimeout) {
   const char* const directory = std::getenv(kTemporaryHistoryVariable);
   const char* const note = std::getenv(kConversionNoteVariable);
-  converts_ = needs.converts && directory == nullptr;
-  if (directory == nullptr || *directory == '\0' || needs.subject != Subject::kHistory ||
-      needs.modifies)
+  is_subquery_ = directory != nullptr;
+  converts_ = needs.converts && !is_subquery_;
+  if (!is_subquery_ || *directory == '\0' || needs.subject != Subject::kHistory || needs.modifies)
     return;
   temporary_ = Conversion{.repository = directory, .note = note == nullptr ? "" : note};
-  inherits_conversion_ = !conversion_note().empty();
 }
 
 Result<void> Source::read_files() {
@@ -178,6 +200,15 @@ const Result<client::Status>& Source::daemon() {
 
 bool Source::is_stock_daemon() {
   return !daemon() && client::is_stock_daemon_error(daemon().error());
+}
+
+bool Source::is_rolled_back() {
+  return !common_.names_history() && !is_temporary() && is_stock_daemon();
+}
+
+void Source::require(std::string operand, OperandCheck is_in_log) {
+  required_operand_ = std::move(operand);
+  is_in_log_ = std::move(is_in_log);
 }
 
 Result<Location> Source::location(StateDirAccess access) {
@@ -246,9 +277,29 @@ Result<std::string> Source::selected_repository() {
   return std::filesystem::exists(path + "/.git/HEAD", ignored) ? path + "/.git" : path;
 }
 
+Result<Conversion> Source::convert_best_stock_source(const std::string& socket) const {
+  Conversion conversion = VXS_TRY(convert_stock_daemon(socket, common_.config));
+  const auto log = VXS_TRY(store::reader::Repository::open(conversion.repository));
+  const auto head_id = VXS_TRY(log.main_head());
+  const auto head = VXS_TRY(store::reader::read_commit(log, head_id));
+  if (!head.source().has_times()) return conversion;
+  const std::string omitted = describe_omitted_guests({log, head.tree}, socket);
+  if (is_in_log_ && (head.source().is_excerpt() || !omitted.empty()) && !is_in_log_(log)) {
+    auto tree = convert_present_tree(
+        socket, fmt::format("the access log does not cover '{}'", required_operand_),
+        common_.config);
+    if (tree) return tree;
+  }
+  if (!omitted.empty()) {
+    conversion.note +=
+        fmt::format("; the log lacks {}, so also run 'vxs -R {} why'", omitted, shell_word(socket));
+  }
+  return conversion;
+}
+
 void Source::replace_absent_history(const std::string& history_dir, const std::string& socket) {
   if (!is_absent_history(history_dir) || read_ha_member(socket)) return;
-  if (is_stock_daemon()) return use_temporary(convert_stock_daemon(socket, common_.config));
+  if (is_stock_daemon()) return use_temporary(convert_best_stock_source(socket));
   const auto& status = daemon();
   if (status) {
     if (status->history_repository.value_or("").empty())

@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -19,10 +20,14 @@ namespace vxs::config {
 struct Config;
 }
 
+namespace vxs::store::reader {
+class Repository;
+}
+
 namespace vxs::tools {
 
-/// `vxs web` passes its temporary history to its queries in this variable. If the variable is
-/// empty, as it is for shell completion, nothing is converted.
+/// `vxs web` and shell completion set this variable for their queries, which then convert nothing.
+/// Its value is the caller's temporary history, if there is one.
 inline constexpr const char* kTemporaryHistoryVariable = "VXS_TEMPORARY_HISTORY";
 /// Accompanies that variable if the history is a conversion, and holds its note.
 inline constexpr const char* kConversionNoteVariable = "VXS_CONVERSION_NOTE";
@@ -94,8 +99,15 @@ class Source {
   [[nodiscard]] std::string conversion_note() const;
   /// Whether location() has returned a history that exists only while vxs runs.
   [[nodiscard]] bool is_temporary() const { return temporary_ && temporary_->has_value(); }
-  /// Whether `vxs web` has made the conversion for this process.
-  [[nodiscard]] bool inherits_conversion() const { return inherits_conversion_; }
+  /// Whether `vxs web` or shell completion has started this process.
+  [[nodiscard]] bool is_subquery() const { return is_subquery_; }
+  /// Whether the history is this host's, but a stock daemon has taken over. Call location() first.
+  [[nodiscard]] bool is_rolled_back();
+
+  using OperandCheck = std::function<bool(const store::reader::Repository&)>;
+  /// If location() would select an incomplete access log for which `is_in_log` returns false, it
+  /// selects the present tree instead. Call this first.
+  void require(std::string operand, OperandCheck is_in_log);
 
   /// Updates or fetches the copy that --host selects. Errors: kInvalid, kIo.
   [[nodiscard]] Result<void> request_copy();
@@ -109,6 +121,7 @@ class Source {
   Result<Conversion> open_file_source() const;
   /// Makes a conversion if this host has no history at `history_dir`.
   void replace_absent_history(const std::string& history_dir, const std::string& socket);
+  Result<Conversion> convert_best_stock_source(const std::string& socket) const;
   void use_temporary(Result<Conversion> temporary);
   Result<Location> locate(StateDirAccess access, const Result<client::Status>* reply);
 
@@ -118,8 +131,10 @@ class Source {
   client::Publish publish_;
   Result<std::shared_ptr<const config::Config>> config_;  ///< Null until the files are read.
   std::optional<Result<client::Status>> daemon_;
-  bool converts_ = false, inherits_conversion_ = false;
+  bool converts_ = false, is_subquery_ = false;
   std::optional<Result<Conversion>> temporary_;  ///< A report is a conversion without a note.
+  std::string required_operand_;
+  OperandCheck is_in_log_;
   std::optional<HistoryCopy> copy_;
   bool has_synced_ = false;
 };

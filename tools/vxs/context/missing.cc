@@ -55,6 +55,7 @@ tl::unexpected<Error> no_results(const reader::Repository& repository,
   const auto head = VXS_TRY(repository.main_head());
   const auto ranges = VXS_TRY(reader::find_missing(repository, head, query));
   append_missing(message, ranges);
+  if (!VXS_TRY(reader::history_source(repository)).has_times()) message += kNoPastSuffix;
   return not_found(std::move(message));
 }
 
@@ -65,7 +66,10 @@ bool is_report(const reader::Repository& repository) {
 }
 
 std::string describe_absent_node(const reader::Repository& repository, const std::string& path) {
-  return path + (is_report(repository) ? " is not in this report" : " does not exist");
+  if (is_report(repository)) return path + " is not in this report";
+  const auto source = reader::history_source(repository);
+  if (!source || !source->is_excerpt()) return path + " does not exist";
+  return path + (source->has_times() ? " is not in this log" : " is not in this dump");
 }
 
 }  // namespace vxs::tools

@@ -10,6 +10,9 @@
 
 namespace vxs::tools {
 
+/// Ends the message for an empty result if the source is a dump or the present tree.
+inline constexpr const char* kNoPastSuffix = "; the source has no past";
+
 /// Prints notes on stderr or, with --json, one object per range. Call it after the results.
 void note_missing(Context& context, std::span<const reader::MissingRange> ranges);
 
@@ -29,7 +32,8 @@ void append_missing(std::string& message, std::span<const reader::MissingRange> 
 /// Returns true if `vxs report` wrote the history, which may therefore lack nodes that existed.
 [[nodiscard]] bool is_report(const reader::Repository& repository);
 
-/// Returns "PATH does not exist" or, for a report, "PATH is not in this report".
+/// Returns "PATH does not exist" or, for a partial source, a text such as "PATH is not in this
+/// log".
 [[nodiscard]] std::string describe_absent_node(const reader::Repository& repository,
                                                const std::string& path);
 

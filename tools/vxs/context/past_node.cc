@@ -47,6 +47,21 @@ Result<std::optional<PastNode>> read_past_node(const reader::Repository& reposit
 
 }  // namespace
 
+void require_node(const Context& context, const std::string& path) {
+  const auto is_covered = [path](const reader::Repository& log) -> Result<bool> {
+    const auto head = VXS_TRY(log.main_head());
+    const auto target = VXS_TRY(resolve_path(log, head, path));
+    const auto tree = VXS_TRY(tree_at(log, head, target));
+    const auto node = VXS_TRY(tree.find(target.path));
+    if (node || target.vm.to_seq != ~Seq{0}) return true;
+    return VXS_TRY(find_removal(log, head, target)).has_value();
+  };
+  context.source.require(path, [is_covered](const reader::Repository& log) {
+    const auto covered = is_covered(log);
+    return covered ? *covered : covered.error().kind != Error::Kind::kNotFound;
+  });
+}
+
 Result<PastNode> find_past_node(const Context& context, const reader::Repository& repository,
                                 const std::string& path, const std::string& revision,
                                 IfDestroyed if_destroyed) {

@@ -29,4 +29,7 @@ enum class IfDestroyed : std::uint8_t { kFail, kUseLastState };
                                               const std::string& path, const std::string& revision,
                                               IfDestroyed if_destroyed = IfDestroyed::kFail);
 
+/// Prefers the present tree to an access log that lacks the PATH argument. See Source::require().
+void require_node(const Context& context, const std::string& path);
+
 }  // namespace vxs::tools

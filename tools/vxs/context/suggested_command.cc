@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <filesystem>
 
 namespace vxs::tools {
 namespace {
@@ -34,6 +35,13 @@ bool may_refuse_variable(std::string_view command) {
          command == "restore";
 }
 
+/// Whether another command could not read the same data from `path`.
+bool is_stream(const std::string& path) {
+  std::error_code ignored;
+  return path == "-" || path == "/dev/stdin" || path.starts_with("/dev/fd/") ||
+         path.starts_with("/proc/self/") || std::filesystem::is_fifo(path, ignored);
+}
+
 CommonOptions without_variable(CommonOptions common) {
   common.repository.clear();
   common.is_variable_set = false;
@@ -45,7 +53,9 @@ CommonOptions without_variable(CommonOptions common) {
 std::string instance_operand(DomId domid, Seq seq) { return fmt::format("dom{}@{}", domid, seq); }
 
 std::string command_prefix(const CommonOptions& common, Subject subject) {
-  const auto arguments = source_arguments(common, subject);
+  auto arguments = source_arguments(common, subject);
+  if (is_stream(common.repository))
+    std::ranges::replace(arguments, common.repository, std::string("FILE"));
   const bool names_history = std::ranges::any_of(arguments, [](const std::string& word) {
     return word == "-R" || word == "--host" || word == "--state-dir";
   });

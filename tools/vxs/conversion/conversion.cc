@@ -117,7 +117,7 @@ Result<Conversion> convert_present_tree(const std::string& socket, const std::st
     if (source.is_partial) source.caveats.push_back(store::Caveat::kSkipped);
     VXS_TRY(history.open({.boot_id = store::ingested_boot_id(source, 1),
                           .tree = tree->state.tree,
-                          .reason = "present tree"}));
+                          .reason = kPresentTreeReason}));
     return fmt::format(
         "using the daemon's present tree{}{}; {}{}", reason.empty() ? "" : ", because ", reason,
         kTreeLimits,

@@ -11,6 +11,9 @@
 
 namespace vxs::tools {
 
+/// The reason of the only commit in a conversion of the present tree.
+inline constexpr const char* kPresentTreeReason = "present tree";
+
 struct Conversion {
   std::shared_ptr<const TemporaryHistory> directory{};
   std::string repository{};

@@ -25,6 +25,7 @@
 #include "store/history/reader/vm.hh"
 #include "store/xen/paths.hh"
 #include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/conversion/conversion.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 
 namespace vxs::tools {
@@ -249,7 +250,7 @@ class InstanceReader {
     history_.is_filtered = source.has(store::Caveat::kFiltered);
     history_.is_partial = history_.is_filtered || (source.is_excerpt() && !is_created) ||
                           !location_.unlinked_backends.empty();
-    history_.scope = describe_scope(source);
+    history_.scope = describe_scope(first);
   }
 
   /// Ends the instance because the next one has started.
@@ -568,8 +569,12 @@ class InstanceReader {
 
 }  // namespace
 
-std::string describe_scope(const store::HistorySource& source) {
+std::string describe_scope(const reader::HistoryCommit& commit) {
+  const store::HistorySource source = commit.source();
   if (!source.is_ingested()) return "";
+  // The conversion's note states the limits.
+  if (commit.message.reason == kPresentTreeReason)
+    return fmt::format("{}the daemon's present tree", source.is_partial ? "part of " : "");
   std::vector<std::string> clauses = source.describe_caveats();
   if (!source.has_permissions) clauses.emplace_back("it has no permissions");
   if (!source.has(store::Caveat::kFiltered))

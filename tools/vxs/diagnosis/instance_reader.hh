@@ -8,6 +8,7 @@
 
 #include "store/base/result.hh"
 #include "store/history/format/history_source.hh"
+#include "store/history/reader/commit.hh"
 #include "store/history/reader/repository.hh"
 #include "tools/vxs/diagnosis/instance_finder.hh"
 #include "tools/vxs/diagnosis/model/instance_history.hh"
@@ -35,6 +36,6 @@ struct RecordedInstance {
                                                      std::int64_t now_us);
 
 /// Describes the input of a history and its limits. Returns "" if it was not ingested.
-[[nodiscard]] std::string describe_scope(const store::HistorySource& source);
+[[nodiscard]] std::string describe_scope(const store::reader::HistoryCommit& commit);
 
 }  // namespace vxs::tools

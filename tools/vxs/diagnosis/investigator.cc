@@ -221,4 +221,18 @@ Result<std::vector<Dependent>> Investigator::dependents(const Instance& instance
   return dependents;
 }
 
+void require_vm(const Context& context, const std::string& vm) {
+  if (vm.empty()) return;
+  context.source.require(vm, [context, vm](const reader::Repository& log) {
+    const auto found = Investigator::open(context, log, false).and_then([&](const auto& opened) {
+      return opened.find(vm);
+    });
+    if (!found) return found.error().kind != Error::Kind::kNotFound;
+    // A domid also matches the stray writes of a VM that is older than the log.
+    const Diagnosis& result = found->diagnosis;
+    return !result.vm.name.empty() || result.vm.ended_at.has_value() ||
+           result.verdict() == diagnosis::Verdict::kFailed;
+  });
+}
+
 }  // namespace vxs::tools

@@ -103,4 +103,8 @@ class Investigator {
   LiveDomains live_;
 };
 
+/// Prefers the present tree to an access log that lacks the VM argument, unless that is empty. See
+/// Source::require().
+void require_vm(const Context& context, const std::string& vm);
+
 }  // namespace vxs::tools

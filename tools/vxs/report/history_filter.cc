@@ -61,6 +61,9 @@ class HistoryFilter {
         scope_.domains.empty()
             ? "all nodes"
             : fmt::format("only dom{}", fmt::join(std::views::keys(scope_.domains), ", dom"));
+    if (scope_.domains.empty() && first.source().is_excerpt())
+      text = fmt::format("only the nodes in a partial {}",
+                         first.source().has_times() ? "log" : "dump");
     if (scope_.domains.empty() && store::is_vm_report(first.message.boot_id))
       text = "only some VMs";
     if (!first.source().has_times()) return text;

@@ -162,7 +162,33 @@ class FileTest(ConversionTest):
             self.assertIn("web1", result.stdout)
             self.assertNotRegex(result.stdout, "other|hunter2")
             self.assertIn("a xenstore-ls dump of part of the tree; it cannot show past changes", result.stderr)
+        self.assertEqual(self.vxs("-R dump vms").stderr.count("note:"), 1)
         self.vxs("-R dump why", (5,))
+
+    def test_a_dump_has_no_past(self):
+        self.write("dump", DUMP)
+        for command in ("why --since 1h", "why --at 1h", "why web1@1h", "ls --at 1h", "log --since 1h", "log --races",
+                        "log --op refused", "top", "top conflicts"):
+            result = self.vxs(f"-R dump {command}", (1, 5))
+            self.assertIn("the source has no past", result.stderr, command)
+            self.assertNotIn("1970", result.stderr)
+        self.assertIn("cannot list watches", self.vxs("-R dump watches", (1,)).stderr)
+
+    def test_a_partial_log_does_not_prove_absence(self):
+        self.write(LOG, LINES[len(LINES) // 2:])
+        for command in "why old", "read /old", "ls /old", "blame /old", "read old:name":
+            self.assertIn("is not in this log", self.vxs(f"-R {LOG} {command}", (1, 5)).stderr, command)
+        self.assertIn("covers only the nodes in a partial log", self.vxs(f"-R {LOG} report").stdout)
+
+    def test_suggestions_survive_a_rotation_and_name_no_pipe(self):
+        self.write(LOG, LINES)
+        suggestion = re.search(r"'vxs ([^']*)'", self.vxs(f"-R {LOG} why", (1,)).stdout)[1]
+        expected = self.vxs(suggestion, (1,)).stdout.splitlines()[0]
+        self.write(LOG, LINES[len(LINES) // 10:])
+        self.assertEqual(self.vxs(suggestion, (1,)).stdout.splitlines()[0], expected)
+        for source in "-", "/dev/fd/0":
+            result = self.vxs(f"-R {source} why", (1,), input=b"".join(LINES).decode())
+            self.assertIn("'vxs -R FILE why ", result.stdout)
 
     def test_other_files_are_refused(self):
         self.write("empty", "")
@@ -266,6 +292,41 @@ class DaemonTest(ConversionTest):
         suggestion = re.search(r"use '(-R [^']*)'", self.vxs("vms").stderr)[1]
         self.assertNotIn("web2", self.vxs(f"{suggestion} vms").stdout)
 
+    def test_a_vm_that_is_older_than_the_log(self):
+        self.start_stock("ocaml")
+        log = self.logs / "xen" / LOG
+        log.write_bytes(b"".join(line for line in log.read_bytes().splitlines(keepends=True)
+                                 if b"/local/domain/2" in line))
+        with log.open("ab") as file:  # The daemon continues at its old offset.
+            file.write(b"\n" * 4096)
+        for command in "why web1", "why dom1", "vms web1", "read web1:name", "ls /local/domain/1", "blame web1:name":
+            result = self.vxs(command, (0, 1, 4, 5))
+            self.assertIn("web1", result.stdout, command)
+            self.assertRegex(result.stderr, r"\Avxs: note: using the daemon's present tree, because .*log.*\n\Z")
+        for command in "why web2", "read /local/domain/2/name", "read web2:name", "why web1 --at HEAD":
+            self.assertNotIn("using the daemon's", self.vxs(command, (0, 1, 4, 5)).stderr, command)
+        for command in "why", "vms":
+            note = re.search(r"lacks 1 running VM \(web1\).*'vxs (.*) why'", self.vxs(command, (0, 1, 4, 5)).stderr)
+            self.assertIn("web1", self.vxs(f"{note[1]} vms").stdout)
+
+    def check_report(self, kind, name):
+        self.start_stock(kind)
+        pid_file = self.run_dir / "stock.pid"
+        wait_until(lambda: pid_file.exists() and pid_file.read_text(), "the daemon has written its pid")
+        (self.directory / "xenstored.pid").write_text(pid_file.read_text())
+        self.vxs("report -o report.tar.gz")
+        summary = gzip.decompress((self.directory / "report.tar.gz").read_bytes()).decode(errors="replace")
+        self.assertRegex(summary, rf"\ndaemon: {name}\ndaemon.cpu_seconds: \d")
+        self.assertNotIn("daemon-down", summary)
+        for command in "quota", "top requests", "top transactions":
+            self.assertRegex(self.vxs(command, (3,)).stderr, "is not vxenstored\n.*hint: 'vxs why'", command)
+
+    def test_report_and_hints_beside_oxenstored(self):
+        self.check_report("ocaml", "oxenstored")
+
+    def test_report_and_hints_beside_c_xenstored(self):
+        self.check_report("c", "C xenstored")
+
     def test_oxenstored_without_a_usable_log(self):
         self.start_stock("ocaml")
         log = self.logs / "xen" / LOG
@@ -297,6 +358,7 @@ class DaemonTest(ConversionTest):
         self.client.call(Type.WRITE, "/vm/a/vncpasswd", "hunter2")
         for number in range(500):
             self.client.call(Type.WRITE, f"/large/{number:040}", "")
+        self.assertIn("Scope: the daemon's present tree\n", self.vxs("why", (0, 1, 4, 5)).stdout)
         nodes = {row["path"]: row for row in json_lines(self.vxs("--json ls /"))}
         self.assertEqual(nodes["/local/domain/1/data"]["value"], forged)
         self.assertEqual(nodes["/local/domain/1/data"]["permissions"], "r0,b0,w0")
@@ -387,6 +449,7 @@ class DaemonTest(ConversionTest):
         present = self.vxs(f"{note[1]} vms")
         self.assertIn("web1", present.stdout)
         self.assertIn(source, present.stderr)
+        self.assertIn("no daemon writes this history", self.vxs("log -f", (1,)).stderr)
 
     def test_rollback_to_c_xenstored(self):
         self.check_rollback("c", "present tree")

@@ -51,6 +51,11 @@ class LoadTest(unittest.TestCase):
         self.run_script("poll.py", f"import os\nos.system('{tool}; true')", sys.executable)
         self.assertEqual(set(self.callers()), {*scripts, "poll.py"})
 
+    def test_subshells_count_as_their_script(self):
+        self.run_script("loop", f"echo $$ >{self.dir}/pid\nfor n in 1 2 3; do x=$({self.tool} 100 | cat); done")
+        self.assertEqual([each["pid"] for each in self.clients()["tool"]["callers"]],
+                         [int((self.dir / "pid").read_text())])
+
     def test_shares_follow_requests_rather_than_connections(self):
         self.run_script("heavy", f"{self.tool} 1500")
         self.run_script("light", f"for n in 1 2 3 4 5; do {self.tool} 100; done")

@@ -12,8 +12,8 @@ namespace vxs::diagnosis {
 
 /// The advice for any answer that is unknown because the input is partial.
 inline constexpr std::string_view kCompleteInputHint =
-    "Use -R with the complete output of 'xenstore-ls -fp' in dom0, or with an unfiltered log that "
-    "includes the start of the VM";
+    "In dom0, use '-R /run/xenstored/socket' for the present tree. Elsewhere, use -R with the "
+    "complete output of 'xenstore-ls -fp', or an unfiltered log that includes the start of the VM";
 
 /// If the input is partial, makes every result unknown that the missing part could change, and
 /// ensures that there is a finding. `devices` corresponds to `vm.devices`.
