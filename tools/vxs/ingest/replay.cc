@@ -281,7 +281,11 @@ bool Replay::is_credible(const LogEvent& request) {
            (is_unknown || may_lack_lines() || survey_.existing().contains(domid) ||
             state_.tree.find(xen::domain_path(domid)) == nullptr);
   };
-  return is_allowed_for(author) || (domain.target != 0 && is_allowed_for(domain.target));
+  if (is_allowed_for(author) || (domain.target != 0 && is_allowed_for(domain.target))) return true;
+  // The request may be honest: for example, a stub domain got its target before the log began.
+  warnings_.add_for_guest(request.line,
+                          "skipped a guest's request for which the log shows no permission");
+  return false;
 }
 
 Result<void> Replay::add_request(LogEvent&& event) {

@@ -134,6 +134,8 @@ TEST(AccessLogTest, GuestThatDelaysItsErrorsChangesOnlyWhatItMay) {
   EXPECT_EQ(log.perms("/local/domain/5/data"), "n5#1");
   const Ingested excerpt({access_log({"D5 write /local/domain/6/name x", "D5 write data 1"})});
   EXPECT_EQ(excerpt.values(), Lines{"/local/domain/5/data=1"});
+  EXPECT_THAT(excerpt.warnings.messages(),
+              testing::ElementsAre(testing::HasSubstr("shows no permission")));
 }
 
 TEST(AccessLogTest, GuestCannotCastDoubtOnTheLog) {
