@@ -164,10 +164,10 @@ Result<std::string> describe_report_host(const Context& context, bool& has_daemo
 
 class ReportWriter {
  public:
-  ReportWriter(Context& context, const ReportOptions& options, KeptData kept)
+  ReportWriter(Context& context, ReportOptions options, KeptData kept)
       : context_(context),
-        options_(options),
-        path_(options.output.empty() ? "vxs-report.tar.gz" : options.output),
+        options_(std::move(options)),
+        path_(options_.output.empty() ? "vxs-report.tar.gz" : options_.output),
         // A history has secrets if it was written with `redact-secrets` disabled.
         anonymiser_(std::move(kept), store::Redaction(config::Config().redaction_rules())) {}
 
@@ -365,7 +365,7 @@ class ReportWriter {
   }
 
   Context& context_;
-  const ReportOptions& options_;
+  ReportOptions options_;
   const std::string path_;
   Anonymiser anonymiser_;
   FilteredHistory filtered_{.coverage = "no history, because none could be read"};

@@ -302,7 +302,8 @@ class VmLister {
   std::optional<std::string> date_;  ///< Of the previous row.
 };
 
-int run(Context& context, const VmsOptions& options) {
+int run(Context& context, const VmsOptions& raw_options) {
+  VmsOptions options = raw_options;
   if (options.at.empty() && options.since.empty()) require_vm(context, options.vm);
   bool is_current = false;
   const auto repository = open_history(context, &is_current);

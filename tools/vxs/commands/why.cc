@@ -341,7 +341,8 @@ class HostOverview {
   std::size_t vm_count_ = 0;
 };
 
-int run(Context& context, const WhyOptions& options) {
+int run(Context& context, const WhyOptions& raw_options) {
+  WhyOptions options = raw_options;
   if (options.at.empty()) require_vm(context, options.vm);
   bool is_current = false;
   const auto repository = open_history(context, &is_current);

@@ -18,7 +18,9 @@
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/context/suggested_command.hh"
+#include "tools/vxs/conversion/running_daemon.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
+#include "tools/vxs/output/errors.hh"
 
 namespace vxs::tools {
 namespace {
@@ -56,6 +58,22 @@ void add_context(const CommonOptions& common, const LiveDomains& live, Instance&
   instance.diagnosis.add_unrecorded_rings(live.cut_off);
   for (diagnosis::Finding& finding : instance.diagnosis.findings)
     finding.hint = with_source(common, finding.hint);
+}
+
+/// Returns "dom7" if that is the running VM called `name` and a log shows that it failed, or "".
+/// The toolstack may have removed every trace of the failure from the present tree.
+std::string find_unnamed_failure(const Context& context, const Investigator& log,
+                                 const std::string& name) {
+  const auto guests = context.source.configured_location().and_then(
+      [](const Location& location) { return list_present_guests(location.socket); });
+  if (!guests) return {};
+  for (const auto& [domid, guest_name] : *guests) {
+    if (guest_name != name) continue;
+    std::string label = fmt::format("dom{}", domid);
+    const auto found = log.find(label);
+    if (found && found->diagnosis.verdict() == diagnosis::Verdict::kFailed) return label;
+  }
+  return {};
 }
 
 }  // namespace
@@ -221,17 +239,23 @@ Result<std::vector<Dependent>> Investigator::dependents(const Instance& instance
   return dependents;
 }
 
-void require_vm(const Context& context, const std::string& vm) {
+void require_vm(const Context& context, std::string& vm) {
   if (vm.empty()) return;
-  context.source.require(vm, [context, vm](const reader::Repository& log) {
-    const auto found = Investigator::open(context, log, false).and_then([&](const auto& opened) {
-      return opened.find(vm);
-    });
-    if (!found) return found.error().kind != Error::Kind::kNotFound;
-    // A domid also matches the stray writes of a VM that is older than the log.
-    const Diagnosis& result = found->diagnosis;
-    return !result.vm.name.empty() || result.vm.ended_at.has_value() ||
-           result.verdict() == diagnosis::Verdict::kFailed;
+  context.source.require(vm, [context, &vm](const reader::Repository& log) {
+    const auto investigator = Investigator::open(context, log, false);
+    const auto found = investigator.and_then([&](const auto& opened) { return opened.find(vm); });
+    if (found) {
+      // A domid also matches the stray writes of a VM that is older than the log.
+      const Diagnosis& result = found->diagnosis;
+      return !result.vm.name.empty() || result.vm.ended_at.has_value() ||
+             result.verdict() == diagnosis::Verdict::kFailed;
+    }
+    if (found.error().kind != Error::Kind::kNotFound) return true;
+    const auto label = investigator ? find_unnamed_failure(context, *investigator, vm) : "";
+    if (label.empty()) return false;
+    print_error(fmt::format("note: the access log has '{}' only as {}", vm, label));
+    vm = label;
+    return true;
   });
 }
 

@@ -104,7 +104,8 @@ class Investigator {
 };
 
 /// Prefers the present tree to an access log that lacks the VM argument, unless that is empty. See
-/// Source::require().
-void require_vm(const Context& context, const std::string& vm);
+/// Source::require(). If the log shows a failure of that VM but not its name, open_history()
+/// replaces `vm` with the domain's label.
+void require_vm(const Context& context, std::string& vm);
 
 }  // namespace vxs::tools

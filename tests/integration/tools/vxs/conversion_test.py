@@ -309,6 +309,20 @@ class DaemonTest(ConversionTest):
             note = re.search(r"lacks 1 running VM \(web1\).*'vxs (.*) why'", self.vxs(command, (0, 1, 4, 5)).stderr)
             self.assertIn("web1", self.vxs(f"{note[1]} vms").stdout)
 
+    def test_a_failure_of_a_vm_whose_name_is_older_than_the_log(self):
+        self.start_stock("ocaml")
+        log = self.logs / "xen" / LOG
+        recording = lzma.decompress((RECORDINGS / "oxenstored/hot-plug.log.xz").read_bytes())
+        log.unlink()  # The daemon keeps writing to the old file.
+        log.write_bytes(b"".join(recording.splitlines(keepends=True)[1000:1400]))  # dom1 fails to attach a vif.
+        result = self.vxs("why web1", (1,))
+        self.assertIn("Could not find bridge device", result.stdout)
+        self.assertIn("'web1' only as dom1", result.stderr)
+        self.assertIn("FAILED", self.vxs("vms web1").stdout)
+        self.vxs("report web1 -o report.tar.gz")
+        self.assertIn("failed", self.vxs("-R report.tar.gz why", (1,)).stdout)
+        self.assertIn("using the daemon's present tree", self.vxs("why other", (5,)).stderr)
+
     def check_report(self, kind, name):
         self.start_stock(kind)
         pid_file = self.run_dir / "stock.pid"
