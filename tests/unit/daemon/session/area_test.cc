@@ -1,4 +1,4 @@
-// Tests for SessionArea: slot allocation, adoption by a successor, and poison request detection.
+// Tests for SessionArea: slot allocation, adoption by a successor, and the attribution of crashes.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -177,6 +177,132 @@ TEST(SessionArea, ConnectionChurnLeaksNoMemory) {
   EXPECT_LE(allocated_pages(area->fd()), after_first);
 }
 
+TEST(SessionArea, ClosingASlotKeepsTheSlotThatSharesItsPage) {
+  constexpr ConnectionId kSlots = 128;
+  for (const ConnectionId parity : {0U, 1U}) {
+    auto area = make_area({.slots = kSlots, .output_limit = 1 << 16, .log_limit = 1 << 16});
+    const std::uint64_t before = allocated_pages(area->fd());
+    for (ConnectionId id = 0; id < kSlots; ++id) open_slot(*area, id);
+    for (ConnectionId id = parity; id < kSlots; id += 2) area->close_slot(*find_slot(*area, id));
+    for (ConnectionId id = 1 - parity; id < kSlots; id += 2) {
+      ASSERT_NE(find_slot(*area, id), nullptr) << id;
+      area->close_slot(*find_slot(*area, id));
+    }
+    EXPECT_LE(allocated_pages(area->fd()), before + kSlots / 4) << "only the warm slots remain";
+    for (ConnectionId id = 0; id < kSlots; ++id) open_slot(*area, id);
+    EXPECT_EQ(area->open_slots().size(), kSlots);
+  }
+}
+
+TEST(SessionArea, RestartKeepsExactlyThePagesAndCountsOfOpenSlots) {
+  auto area = make_area();
+  for (ConnectionId id = 0; id < 6; ++id) {
+    SessionSlot& slot = open_slot(*area, id, id < 4 ? SessionKind::kRing : SessionKind::kSocket);
+    ASSERT_TRUE(slot.output().append(pattern(id, 8192)) && slot.log().append(pattern(id, 4096)));
+    slot.publish({.out_end = 8192, .log_end = 4096});
+  }
+  for (const ConnectionId id : {0U, 1U, 4U}) area->close_slot(*find_slot(*area, id));
+  EXPECT_EQ(area->ring_count(), 2U);
+  area = restart(std::move(area));
+  EXPECT_EQ(std::pair(area->open_count(), area->ring_count()), std::pair(3U, 2U));
+  // The header and the states, two pages of blocks, and the streams.
+  EXPECT_EQ(allocated_pages(area->fd()), 2 + 2 + 3 * 3U);
+  for (const SessionSlot* slot : area->open_slots()) {
+    EXPECT_TRUE(slot->sendable() == pattern(slot->connection(), 8192));
+    EXPECT_TRUE(slot->log().view() == pattern(slot->connection(), 4096));
+  }
+}
+
+TEST(SessionArea, DimensionsAreClampedToWhatCanBeAdopted) {
+  using namespace session_layout;
+  const auto dimensions = [](const SessionArea::Options& options) {
+    const Geometry geometry = RawArea(restart(make_area(options))->fd()).geometry();
+    return std::tuple(geometry.slots, geometry.output_limit, geometry.log_limit);
+  };
+  EXPECT_EQ(dimensions({0, 0, kMaxLimit + 1}), std::tuple(1, kMinLimit, kMaxLimit));
+  EXPECT_EQ(dimensions({1, kMaxLimit, kMinLimit + 1}), std::tuple(1, kMaxLimit, kMinLimit + kPage));
+  EXPECT_EQ(dimensions({kMaxSlots + 1, 0, 0}), std::tuple(kMaxSlots, kMinLimit, kMinLimit));
+}
+
+TEST(SessionArea, FileCanBeNeitherResizedNorInheritedByOtherPrograms) {
+  const auto area = make_area();
+  EXPECT_NE(::ftruncate(area->fd(), 0), 0);
+  EXPECT_NE(::ftruncate(area->fd(), off_t{1} << 40), 0);
+  EXPECT_NE(::fcntl(area->fd(), F_ADD_SEALS, F_SEAL_FUTURE_WRITE), 0);
+  EXPECT_EQ(::fcntl(area->fd(), F_GETFD), FD_CLOEXEC);
+}
+
+TEST(SessionArea, DestructorUnmapsEverything) {
+  const auto mappings = [] {
+    int count = 0;
+    std::ifstream maps("/proc/self/maps");
+    for (std::string line; std::getline(maps, line);) count += line.find("wire-area") != line.npos;
+    return count;
+  };
+  const int before = mappings();
+  auto area = make_area();
+  ASSERT_TRUE(open_slot(*area, 1).output().append(pattern(1, 10'000)));
+  EXPECT_EQ(mappings(), before + 2);
+  area.reset();
+  EXPECT_EQ(mappings(), before);
+}
+
+// --- Crashes per domain ------------------------------------------------------------
+
+class SessionCrashes : public testing::Test {
+ protected:
+  /// Returns whether the crash is contained.
+  bool crash(DomId domid, Work work = Work::kServing) {
+    ledger.switch_to(domid, work);
+    const CrashLedger::Crash counted = ledger.count_previous_exit(true).value();
+    EXPECT_EQ(std::pair(counted.domid, counted.work), std::pair(domid, work));
+    return counted.is_contained;
+  }
+  session_layout::CrashTable table{};
+  CrashLedger ledger{table};
+};
+
+TEST_F(SessionCrashes, OnlyAnOwnFaultDuringWorkCountsAndOnlyOnce) {
+  EXPECT_FALSE(ledger.count_previous_exit(true));
+  ledger.switch_to(5, Work::kServing);
+  ledger.fault_flag() = 1;
+  EXPECT_FALSE(ledger.count_previous_exit(false));
+  EXPECT_EQ(ledger.fault_flag(), 0U);
+  EXPECT_EQ(ledger.current_domain(), CrashLedger::kHost);
+  EXPECT_FALSE(ledger.count_previous_exit(true));
+  EXPECT_EQ(ledger.count(5) + ledger.count(CrashLedger::kHost), 0U);
+}
+
+TEST_F(SessionCrashes, EachKindOfWorkIsAbandonedWhenItCrashesAtOrBeyondTheLimit) {
+  EXPECT_TRUE(crash(5, Work::kEvents));
+  EXPECT_FALSE(ledger.is_abandoned(5, Work::kEvents));
+  for (const Work work : {Work::kServing, Work::kCleanUp, Work::kEvents}) {
+    EXPECT_FALSE(ledger.is_abandoned(5, work));
+    EXPECT_TRUE(crash(5, work));
+    EXPECT_TRUE(ledger.is_abandoned(5, work));
+    EXPECT_FALSE(ledger.is_abandoned(6, work));
+  }
+  for (int i = 0; i < 300; ++i) ASSERT_FALSE(crash(5));
+  EXPECT_EQ(ledger.count(5), 255U);
+  ledger.forget(5);
+  EXPECT_TRUE(crash(5));
+  EXPECT_EQ(ledger.count(5), 1U);
+  EXPECT_FALSE(ledger.is_abandoned(5, Work::kServing));
+}
+
+TEST_F(SessionCrashes, FullTableReusesFreeEntriesAndThenThoseOfDisabledGuests) {
+  const auto capacity = static_cast<DomId>(std::size(table.entries));
+  for (DomId domid = 1; domid <= capacity; ++domid) crash(domid);
+  crash(10);
+  ledger.forget(20);
+  crash(2000);
+  EXPECT_EQ(ledger.count(10), 2U);
+  crash(2001);
+  for (DomId domid = 1; domid <= capacity; ++domid)
+    ASSERT_EQ(ledger.count(domid), domid == 10 || domid == 20 ? 0U : 1U) << domid;
+  EXPECT_EQ(ledger.count(2000) + ledger.count(2001), 2U);
+}
+
 // --- Poison request detection ------------------------------------------------------
 
 class SessionPoison : public testing::Test {
@@ -270,6 +396,8 @@ TEST(SessionAreaAdopt, RejectsUnsealedFile) {
   EXPECT_THAT(adopt_error(file.get()), HasSubstr("not a sealed memfd"));
   const Descriptor unsealed(::memfd_create("test", MFD_CLOEXEC | MFD_ALLOW_SEALING));
   EXPECT_THAT(adopt_error(unsealed.get()), HasSubstr("not a sealed memfd"));
+  ASSERT_EQ(::fcntl(unsealed.get(), F_ADD_SEALS, F_SEAL_GROW), 0);
+  EXPECT_THAT(adopt_error(unsealed.get()), HasSubstr("not a sealed memfd")) << "it can shrink";
   EXPECT_THAT(adopt_error(-1), HasSubstr("not a sealed memfd"));
 }
 
@@ -298,6 +426,27 @@ TEST(SessionAreaAdopt, RejectsCorruptHeader) {
   EXPECT_THAT(adopt_error(area->fd()), HasSubstr("size does not match"));
   raw.header() = original;
   EXPECT_EQ(adopt_error(area->fd()), "");
+}
+
+TEST(SessionAreaAdopt, RejectsInvalidDimensionsDespiteAValidChecksum) {
+  using namespace session_layout;
+  const auto area = make_area();
+  const RawArea raw(area->fd());
+  const auto error_with = [&](auto Header::*field, std::uint64_t value) {
+    const Header original = raw.header();
+    raw.header().*field = static_cast<std::remove_cvref_t<decltype(original.*field)>>(value);
+    raw.header().checksum = checksum(raw.header());
+    const std::string error = adopt_error(area->fd());
+    raw.header() = original;
+    return error;
+  };
+  EXPECT_THAT(error_with(&Header::control_size, sizeof(Control) + 8), HasSubstr("layout version"));
+  EXPECT_THAT(error_with(&Header::slots, 0), HasSubstr("corrupt header"));
+  EXPECT_THAT(error_with(&Header::slots, kMaxSlots + 1), HasSubstr("corrupt header"));
+  for (const auto limit : {&Header::output_limit, &Header::log_limit}) {
+    EXPECT_THAT(error_with(limit, kMinLimit - 1), HasSubstr("corrupt header"));
+    EXPECT_THAT(error_with(limit, kMaxLimit + 1), HasSubstr("corrupt header"));
+  }
 }
 
 }  // namespace

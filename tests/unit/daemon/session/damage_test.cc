@@ -145,6 +145,40 @@ TEST_F(SessionCorruption, ValidatesEveryField) {
   }
 }
 
+TEST_F(SessionCorruption, ContentMayEndExactlyAtTheEndOfItsMemory) {
+  using namespace session_layout;
+  const std::uint32_t index = find_slot(*area_, 3)->index();
+  Control& control = raw_.control(index);
+  PositionSet& set = control.sets[control.selector];
+  set.in_begin = control.in_end - 100;
+  control.out_sent = set.out_begin = set.out_end - 100;
+  set.log_begin = set.log_end - 100;
+  control.domid = 0xFFFF;
+  const Control original = control;
+  struct Stream {
+    std::uint64_t &origin, end, inline_size, region_size;
+  };
+  for (const Stream& stream :
+       {Stream{control.in_origin, control.in_end, kInlineInputSize, kInputSize},
+        {set.out_origin, set.out_end, kInlineOutputSize, kSmallArea.output_limit * kRegionFactor},
+        {set.log_origin, set.log_end, kInlineLogSize, kSmallArea.log_limit * kRegionFactor}}) {
+    const auto accepts_end_at = [&](std::uint64_t offset) {
+      stream.origin = stream.end - offset;
+      const bool is_accepted = damage().empty();
+      control = original;
+      raw_.state(index) = static_cast<std::uint32_t>(SessionKind::kRing);
+      return is_accepted;
+    };
+    for (const auto& [begin, size] : {std::pair(std::uint64_t{0}, stream.region_size),
+                                      std::pair(kInlineOffset, stream.inline_size)}) {
+      EXPECT_FALSE(accepts_end_at(begin + 99));
+      EXPECT_TRUE(accepts_end_at(begin + 100));
+      EXPECT_TRUE(accepts_end_at(begin + size));
+      EXPECT_FALSE(accepts_end_at(begin + size + 1));
+    }
+  }
+}
+
 TEST_F(SessionCorruption, SurvivesRandomCorruption) {
   const std::uint64_t metadata_size = raw_.geometry().block(kSmallArea.slots);
   const std::string original(raw_.at(0), metadata_size);

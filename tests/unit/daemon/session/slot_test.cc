@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <cstring>
 
 #include "tests/support/daemon/session_area.hh"
 
@@ -53,6 +54,73 @@ TEST_F(SessionSlotTest, IdentitySurvivesRestart) {
   EXPECT_EQ(slot_->peer().domid, 7);
   EXPECT_EQ(slot_->peer().features, 14U);
   EXPECT_EQ(slot_->peer().command, "a-command-of-tw");
+}
+
+TEST_F(SessionSlotTest, EveryFieldOfThePeerIsStoredAndCanBeReplacedByAShorterOne) {
+  const std::string host(64, 'h');
+  const auto fields = [](const SessionPeer& peer) {
+    return std::tuple(peer.domid, peer.pid, peer.uid, peer.features, peer.command, peer.host);
+  };
+  const SessionPeer peer{0xFFFF, 2, 3, 4, "fifteen-letters", host};
+  ASSERT_TRUE(area_->open_slot({.connection = 2, .peer = peer, .ring_reset_seq = 5}));
+  restart();
+  SessionSlot& slot = *find_slot(*area_, 2);
+  EXPECT_EQ(fields(slot.peer()), fields(peer));
+  EXPECT_EQ(slot.ring_reset_seq(), 5U);
+  slot.set_pid(6);
+  slot.set_command("xl");
+  slot.set_forwarded("host", 7);
+  EXPECT_EQ(fields(slot.peer()), fields({0xFFFF, 6, 7, 4, "xl", "host"}));
+}
+
+TEST_F(SessionSlotTest, ReportsTheSenderAndClosesPassedDescriptors) {
+  std::int32_t sender = 0;
+  for (const std::size_t count : {1U, 3U}) {
+    SocketPair passed = make_socket_pair();
+    const std::vector<int> fds(count, passed.local.get());
+    alignas(cmsghdr) char control[CMSG_SPACE(3 * sizeof(int))]{};
+    char byte = 'x';
+    iovec data{&byte, 1};
+    msghdr message{};
+    message.msg_iov = &data;
+    message.msg_iovlen = 1;
+    message.msg_control = control;
+    message.msg_controllen = CMSG_SPACE(count * sizeof(int));
+    cmsghdr* const part = CMSG_FIRSTHDR(&message);
+    part->cmsg_level = SOL_SOCKET;
+    part->cmsg_type = SCM_RIGHTS;
+    part->cmsg_len = CMSG_LEN(count * sizeof(int));
+    std::memcpy(CMSG_DATA(part), fds.data(), count * sizeof(int));
+    ASSERT_EQ(::sendmsg(pair_.peer.get(), &message, 0), 1);
+    passed.local.reset();
+    EXPECT_EQ(slot_->receive(pair_.local.get(), &sender), 1U);
+    EXPECT_EQ(::recv(passed.peer.get(), &byte, 1, 0), 0) << "a descriptor has leaked";
+  }
+  EXPECT_EQ(sender, 0);
+  const int on = 1;
+  ASSERT_EQ(::setsockopt(pair_.local.get(), SOL_SOCKET, SO_PASSCRED, &on, sizeof on), 0);
+  EXPECT_EQ(slot_->receive(pair_.local.get(), &sender).error(), EAGAIN);
+  write_all(pair_.peer.get(), "y");
+  EXPECT_EQ(slot_->receive(pair_.local.get(), &sender), 1U);
+  EXPECT_EQ(sender, ::getpid());
+  EXPECT_EQ(unhandled(), "xxy");
+}
+
+TEST_F(SessionSlotTest, RecoversAnUnrecordedReceiveThatFillsTheAvailableSpace) {
+  const RawArea raw(area_->fd());
+  const std::string bytes = pattern(1, 20'000);
+  write_all(pair_.peer.get(), bytes);
+  EXPECT_FALSE(SessionSlot::has_received(pair_.local.get()));
+  // The inline buffer, a whole receive, and the rest of the region.
+  while (const auto count = slot_->receive(pair_.local.get())) {
+    const std::uint64_t end = slot_->in_end();
+    raw.control(slot_->index()).in_end -= *count;
+    restart();
+    ASSERT_TRUE(unhandled() == bytes.substr(0, end)) << end;
+  }
+  EXPECT_EQ(slot_->in_end(), session_layout::kInputSize);
+  EXPECT_TRUE(SessionSlot::has_received(pair_.local.get()));
+  EXPECT_FALSE(SessionSlot::has_received(area_->fd()));
 }
 
 TEST_F(SessionSlotTest, KeepsInputUntilPublishedAsHandled) {

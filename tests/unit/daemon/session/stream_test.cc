@@ -1,7 +1,10 @@
-// Tests for SessionStream: publishing, rewriting and memory usage.
+// Tests for SessionStream and its SessionRegion: publishing, rewriting and memory usage.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <unistd.h>
+
+#include <cerrno>
+#include <deque>
 
 #include "tests/support/daemon/session_area.hh"
 
@@ -213,6 +216,94 @@ TEST_F(SessionStreamTest, ClearingLogFreesMemory) {
   slot_->publish(progress);
   restart();
   EXPECT_EQ(slot_->log().view(), "next");
+}
+
+TEST_F(SessionStreamTest, RewriteThatDropsMostContentFreesItsMemory) {
+  const std::uint64_t before = allocated_pages(area_->fd());
+  append_published(pattern(1, 900'000));
+  // The first copy goes behind the old content, and the second to the front.
+  for (const std::size_t size : {200'000U, 100'000U})
+    ASSERT_TRUE(output().rewrite(0, output().view().substr(0, size), size));
+  EXPECT_EQ(allocated_pages(area_->fd()), before + 25);
+  append_published(pattern(2, 200'000));
+  EXPECT_TRUE(sendable() == pattern(1, 100'000) + pattern(2, 200'000));
+}
+
+TEST_F(SessionStreamTest, ContentThatFillsTheInlineBufferNeedsNoRegion) {
+  const std::string content = pattern(1, session_layout::kInlineOutputSize);
+  ASSERT_TRUE(slot_->log().append("log"));
+  append_published(content);
+  EXPECT_FALSE(output().uses_region());
+  append_published("x");
+  EXPECT_TRUE(output().uses_region());
+  EXPECT_EQ(slot_->log().view(), "log");
+  restart();
+  EXPECT_EQ(sendable(), content + 'x');
+}
+
+class SessionRegionTest : public testing::Test {
+ protected:
+  static constexpr std::uint64_t kPage = session_layout::kPage, kSize = 2048 * kPage;
+
+  SessionRegion& add() { return regions_.emplace_back(pool_, regions_.size() * kSize, kSize); }
+  /// Checks that exactly the mapped pages are allocated, and returns their number.
+  std::uint64_t pages() const {
+    std::uint64_t bytes = 0;
+    for (const SessionRegion& region : regions_) bytes += region.size();
+    EXPECT_EQ(allocated_pages(file_.fd()) * kPage, bytes);
+    return bytes / kPage;
+  }
+
+ private:
+  const AreaFile file_ = AreaFile::create(100 * kSize).value();
+  SessionRegion::Pool pool_{file_};
+  std::deque<SessionRegion> regions_;
+};
+
+TEST_F(SessionRegionTest, GrowsByDoublingInBoundedStepsUpToItsMaximum) {
+  SessionRegion& region = add();
+  ASSERT_TRUE(region.reserve(2 * kPage + 1));
+  EXPECT_EQ(pages(), 3U);
+  region.data()[0] = 'x';
+  while (region.size() < kSize) {
+    const std::uint64_t before = pages();
+    ASSERT_TRUE(region.reserve(region.size() + 1));
+    EXPECT_EQ(pages(), std::min({2 * before, before + 256, kSize / kPage}));
+  }
+  region.shrink(2 * kPage);
+  EXPECT_EQ(pages(), 2U);
+  region.shrink(4 * kPage);
+  region.retire();
+  EXPECT_EQ(pages(), 2U);
+  EXPECT_EQ(region.data()[0], 'x');
+}
+
+TEST_F(SessionRegionTest, OnlyTheOldestUnusedRegionLosesItsPages) {
+  const auto add_spare = [this]() -> SessionRegion& {
+    SessionRegion& region = add();
+    EXPECT_TRUE(region.reserve(2 * kPage));
+    region.retire(kPage);
+    return region;
+  };
+  SessionRegion& reused = add_spare();
+  SessionRegion& oldest = add_spare();
+  ASSERT_TRUE(reused.reserve(1));
+  add().retire();  // has no pages to keep
+  for (std::size_t i = 1; i < SessionRegion::kMaxSpare; ++i) add_spare().retire();
+  EXPECT_EQ(pages(), SessionRegion::kMaxSpare + 1);
+  add_spare();
+  EXPECT_EQ(pages(), SessionRegion::kMaxSpare + 1);
+  EXPECT_EQ(oldest.size(), 0U);
+  EXPECT_EQ(reused.size(), kPage);
+}
+
+TEST_F(SessionRegionTest, EarlierInterruptedCallCausesNoRetry) {
+  SessionRegion& region = add();
+  errno = EINTR;
+  ASSERT_TRUE(region.reserve(2 * kPage));
+  errno = EINTR;
+  region.shrink(kPage);
+  EXPECT_EQ(pages(), 1U);
 }
 
 }  // namespace
