@@ -49,6 +49,7 @@ class FakeJournal final : public store::Journal {
     if (durable_after_next_query) durable_ = last_;
     return previous;
   }
+  void set_replicated_seq(Seq seq) override { mark_durable(seq); }
   bool append_is_durable() const noexcept override { return mode_ == Mode::kImmediate; }
   Result<void> append(const store::Record& record) override {
     if (append_errno != 0 || store::record_seq(record) != last_ + 1) {

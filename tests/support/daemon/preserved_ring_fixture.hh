@@ -128,6 +128,9 @@ class CrashingJournal final : public store::Journal {
   bool probe() override { return real_->probe(); }
   bool wants_preparation() const noexcept override { return real_->wants_preparation(); }
   void prepare() override { real_->prepare(); }
+  std::optional<store::LocatedSegment> find_segment(Seq seq) const override {
+    return real_->find_segment(seq);
+  }
   std::uint64_t bytes() const noexcept override { return real_->bytes(); }
   std::uint64_t bytes_since_checkpoint() const noexcept override {
     return real_->bytes_since_checkpoint();
@@ -145,7 +148,8 @@ class PreservedRingTest : public testing::Test {
  protected:
   // The state of one daemon process.
   struct DaemonRun {
-    DaemonRun(PreservedRingTest& test, std::unique_ptr<store::Journal> opened, store::Tree tree)
+    DaemonRun(PreservedRingTest& test, std::unique_ptr<store::Journal> opened, store::Tree tree,
+              daemon::CrashLedger crashes)
         : journal(std::move(opened), test.injector, test.committed_requests),
           observer(test.injector),
           domains(0, {}),
@@ -153,7 +157,8 @@ class PreservedRingTest : public testing::Test {
           rings(loop, test.xen),
           server({.first_connection = test.report.last_connection + 1,
                   .start_count = ++test.start_count_,
-                  .max_event_bytes = test.max_event_bytes_},
+                  .max_event_bytes = test.max_event_bytes_,
+                  .crashes = crashes},
                  journal, test.clock, head, domains, observer,
                  daemon::Xen{.hypervisor = &test.xen, .rings = &rings}) {}
     CrashingJournal journal;
@@ -216,7 +221,8 @@ class PreservedRingTest : public testing::Test {
     store::Tree tree(stats, list, list, list);
     auto opened = store::open_journal(*env_, options, perms, tree, report, hook);
     ASSERT_TRUE(opened.has_value()) << opened.error().message;
-    run = std::make_unique<DaemonRun>(*this, std::move(*opened), std::move(tree));
+    run = std::make_unique<DaemonRun>(*this, std::move(*opened), std::move(tree),
+                                      sessions->area().crash_ledger());
     run->sessions = std::move(sessions);
     run->resets = std::move(resets);
     restored_ring_count =
@@ -251,14 +257,17 @@ class PreservedRingTest : public testing::Test {
     crash(keep_event_fd);
     start();
   }
-  /// Starts a daemon that inherits the session area and the sockets.
-  void start() {
+  /// Starts a daemon that inherits the session area and the sockets. If `is_own_fault`, the crash
+  /// counts against the domain for which the previous daemon was working.
+  void start(bool is_own_fault = false) {
     supervisor::InheritedState inherited;
     for (std::size_t i = 0; i < sockets_.size(); ++i) {
       inherited.descriptors.push_back(
           {.name = supervisor::client_name(i + 1), .fd = Descriptor(::dup(sockets_[i].get()))});
     }
-    open(daemon::Sessions::from_area(daemon::test::adopt(area_fd_.get()), std::move(inherited)));
+    auto area = daemon::test::adopt(area_fd_.get());
+    (void)area->crash_ledger().count_previous_exit(is_own_fault);
+    open(daemon::Sessions::from_area(std::move(area), std::move(inherited)));
   }
   // Returns the non-blocking client end of a new socket connection, which survives restart(). Its
   // buffer is small, so that unread output stays in the daemon.

@@ -1,4 +1,4 @@
-# The ring transport with the real server, against an in-memory hypervisor and guests.
+# The transports with the real server, against an in-memory hypervisor and guests.
 vxs_test(transport_test
   SOURCES
     flow_test.cc
@@ -10,6 +10,7 @@ vxs_test(transport_test
     saved_rings_test.cc
     session_test.cc
     slots_test.cc
+    socket_test.cc
     waiting_ring_test.cc
   LINK vxs_journal vxs_transport vxs_test_session vxs_test_support
   LABELS sanitize threads

@@ -543,5 +543,72 @@ TEST_F(RingFlowTest, RestOfLargeReplyIsNotParsedAsAMessage) {
   EXPECT_EQ(guest.ring->buffered_bytes(), protocol::kRingSize + 100);
 }
 
+TEST_F(RingFlowTest, A15_PollingBacksOffToASecondAndRestartsAfterProgress) {
+  Guest& guest = introduce(1);
+  const std::string message = request(wire::kWrite, zstrings({"/a"}));
+  // Returns the smallest power of two times 250 us after which the ring is polled.
+  const auto next_poll_us = [&] {
+    const std::int64_t start_us = clock.now_us;
+    for (std::int64_t delay_us = 250; delay_us < 10'000'000; delay_us *= 2) {
+      clock.now_us = start_us + delay_us;
+      rings.poll_due_rings();
+      if (!rings.has_backlog()) continue;
+      run_until_idle();
+      return delay_us;
+    }
+    return std::int64_t{-1};
+  };
+  for (int round = 0; round < 2; ++round) {
+    guest.ring->write_to_ring(message.substr(0, 1));
+    signal(guest);
+    run_until_idle();
+    for (int poll = 0; poll < 16; ++poll) ASSERT_EQ(next_poll_us(), 250 << std::min(poll, 12));
+    guest.ring->write_to_ring(message.substr(1));
+    signal(guest);
+    run_until_idle();
+    EXPECT_EQ(next_poll_us(), -1) << "an idle ring is not polled";
+  }
+  guest.ring->write_to_ring(message.substr(0, 1));
+  rings.set_throttled(1, true);
+  signal(guest);
+  run_until_idle();
+  EXPECT_EQ(next_poll_us(), -1) << "neither is a throttled one";
+  rings.set_throttled(1, false);
+  run_until_idle();
+  release(guest);
+  iterate();
+  EXPECT_EQ(next_poll_us(), -1) << "nor a detached one";
+}
+
+TEST_F(RingFlowTest, A11_IdleRingSavesUpNoPriorityAndBusyRingsTakeTurns) {
+  Guest& early = introduce(1);
+  Guest& late = introduce(2);
+  const std::string begin = request(wire::kTransactionStart, zstrings({""}));
+  // Each turn takes a whole time slice, so an iteration executes one request.
+  const auto serve_one = [&] {
+    observer.interrupt([&] { clock.now_us += 1000; });
+    iterate();
+  };
+  fill(early, begin);
+  for (int i = 0; i < 20; ++i) serve_one();
+  ASSERT_EQ(take_messages(early).size(), 20U);
+  fill(late, begin);
+  for (int i = 0; i < 20; ++i) serve_one();
+  EXPECT_NEAR(static_cast<double>(take_messages(early).size()), 10, 1);
+  EXPECT_NEAR(static_cast<double>(take_messages(late).size()), 10, 1);
+}
+
+TEST_F(RingFlowTest, A11_TurnIsLimitedAndShrinksWithTheNumberOfBusyRings) {
+  for (DomId busy = 1; busy <= 4; ++busy) {
+    introduce(busy);
+    run_until_idle();
+    for (auto& [domid, guest] : guests) fill(guest, request(wire::kMkdir, zstrings({"/"})));
+    const auto before = server.counters().requests;
+    iterate();
+    EXPECT_GE(server.counters().requests - before, 2U * busy);
+    EXPECT_LE(server.counters().requests - before, 16U);
+  }
+}
+
 }  // namespace
 }  // namespace vxs::test

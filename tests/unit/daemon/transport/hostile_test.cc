@@ -354,5 +354,27 @@ TEST_F(HostileRingTest, A16_ConcurrentPageChangesDoNotAffectOtherGuests) {
   EXPECT_EQ(read(victim, "/victim"), "2900");
 }
 
+TEST_F(HostileRingTest, A17_HistoryRecordsTheKindOfViolation) {
+  introduce(1).ring->write_to_ring(oversized_header());
+  signal(guests.at(1));
+  set_index(introduce(2), protocol::kRingReqProd, 5000);
+  ASSERT_EQ(journal.refusals.size(), 2U);
+  EXPECT_EQ(journal.refusals[0].text, "1 RING  E2BIG 1");
+  EXPECT_EQ(journal.refusals[1].text, "2 RING  EINVAL 1");
+}
+
+TEST_F(HostileRingTest, A17_OnlyAReportedViolationKeepsAResumedRingDisabled) {
+  DomId domid = 0;
+  for (const std::uint32_t features :
+       {daemon::kOfferedFeatures, std::uint32_t{kFeatureReconnect}}) {
+    for (std::uint32_t error = 0; error <= 4; ++error) {
+      page(create(++domid)).set_error(error);
+      EXPECT_EQ(introduce(domid, StartMode::kResumed, features).connection->is_disabled(),
+                features != kFeatureReconnect && (error == 2 || error == 3))
+          << features << ' ' << error;
+    }
+  }
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -2,6 +2,8 @@
 // guests that modify their ring while the daemon is not running.
 #include <gmock/gmock.h>
 
+#include "daemon/client/forwarding.hh"
+#include "daemon/transport/forwarding_commands.hh"
 #include "tests/support/daemon/preserved_ring_fixture.hh"
 
 namespace vxs::test {
@@ -120,6 +122,19 @@ TEST_F(InterruptedGuest, RequestCopiedFromTheRingIsNotReadAgain) {
 }
 
 // The daemon checks the header in the ring before it copies the request.
+TEST_F(InterruptedGuest, IndicesThatTheGuestZeroedTakePrecedenceOverAnInterruptedRead) {
+  ASSERT_EQ(write(1, "/a", "1"), "OK");
+  const std::string request = support::RingGuest::frame(wire::kRead, zstrings({"/a"}));
+  guest(1).write_to_ring(request);
+  std::ranges::copy(request, slot().input_buffer(request.size()).begin());
+  slot().begin_consume(request.size());
+  crash();
+  guest(1).page().zero_indices();
+  start();
+  EXPECT_THAT(receive(), ElementsAre("1"));
+  EXPECT_EQ(read(1, "/a"), "1");
+}
+
 TEST_F(InterruptedGuest, LengthChangedAfterTheFirstCheckDisablesTheRing) {
   const auto header = protocol::encode_header({.type = wire::kRead, .len = 4097});
   std::ranges::copy(header, slot().input_buffer(header.size()).begin());
@@ -266,6 +281,260 @@ TEST_F(InterruptedGuest, LateRecordOfRingResetDoesNotResetTheRingAgain) {
   run->server.force_record_state(store::ConnectionReset{.connection = connection(1)->id()});
   restart();
   EXPECT_THAT(receive(), ElementsAre("1"));
+}
+
+// --- repeated crashes ------------------------------------------------------------
+
+class CrashingGuest : public InterruptedGuest {
+ protected:
+  using Work = daemon::Work;
+
+  void crash_during(DomId domid, Work work, unsigned times = daemon::CrashLedger::kLimit) {
+    for (unsigned i = 0; i < times; ++i) {
+      run->server.crashes().switch_to(domid, work);
+      crash();
+      start(true);
+    }
+  }
+  std::string enable_ring() { return call(0, wire::kControl, zstrings({"vxs-enable-ring", "1"})); }
+  void expect_disabled() {
+    EXPECT_TRUE(connection(1)->is_disabled());
+    EXPECT_THAT(run->server.introduced().disabled_guests(), ElementsAre(1));
+    EXPECT_EQ(guest(1).page().error(), static_cast<std::uint32_t>(daemon::RingError::kProtocol));
+    EXPECT_EQ(run->server.watches().size() + run->server.branch_count(), 0U);
+    EXPECT_FALSE(run->rings.has_pending_io());
+  }
+};
+
+TEST_F(CrashingGuest, SecondCrashDisablesTheRingUntilDom0EnablesIt) {
+  introduce(2);
+  for (const Work work : {Work::kServing, Work::kSession, Work::kTransactions}) {
+    ASSERT_EQ(call(1, wire::kWatch, zstrings({"/a", "t"})), "OK");
+    const auto id = start_transaction();
+    crash_during(1, work, 1);
+    EXPECT_EQ(write(1, "/b", "", id), "OK");
+    EXPECT_THAT(run->server.introduced().disabled_guests(), IsEmpty());
+    crash_during(1, work, 1);
+    expect_disabled();
+    EXPECT_THAT(run->observer.messages, Contains(HasSubstr("vxs-enable-ring 1")));
+
+    guest(1).page().set_connection(protocol::kRingReconnect);
+    signal(1);
+    EXPECT_EQ(call(0, wire::kIntroduce, zstrings({"1", "0", "11"})), "OK");
+    expect_disabled();
+    stop();
+    cold_start();  // loses the count of crashes
+    expect_disabled();
+    EXPECT_EQ(write(2, "/a", ""), "OK");
+
+    EXPECT_EQ(enable_ring(), "OK");
+    EXPECT_EQ(guest(1).page().error() + guest(1).page().connection(), 0U);
+    guest(1).clear_buffer();
+    restart();
+    EXPECT_EQ(read(1, "/a", id), "ENOENT");
+    EXPECT_EQ(read(1, "/a"), "");
+  }
+}
+
+TEST_F(CrashingGuest, EnablingAWorkingRingOnlyClearsItsCount) {
+  const auto id = start_transaction();
+  crash_during(1, Work::kServing, 1);
+  EXPECT_EQ(enable_ring(), "OK");
+  crash_during(1, Work::kServing, 1);
+  EXPECT_EQ(write(1, "/a", "", id), "OK");
+  EXPECT_EQ(call(0, wire::kControl, zstrings({"vxs-enable-ring", "2"})), "ENOENT");
+}
+
+TEST_F(CrashingGuest, UnattachedRingIsDisabledTooAndCannotBeEnabledYet) {
+  crash_during(1, Work::kServing, 1);
+  run->server.crashes().switch_to(1, Work::kServing);
+  crash(false);
+  xen.before_map = [this] { xen.bind_errno = ENOMEM; };
+  start(true);
+  ASSERT_TRUE(connection(1)->unattached);
+  EXPECT_TRUE(connection(1)->is_disabled());
+  EXPECT_EQ(enable_ring(), "EBUSY");
+}
+
+TEST_F(CrashingGuest, RequestThatCrashesTwiceIsRejectedBeforeTheRingIsDisabled) {
+  send(wire::kWrite, zstrings({"/a"}));
+  for (int i = 0; i < 2; ++i) {
+    injector.crash_in_next_request();
+    EXPECT_THROW(iterate(), SimulatedCrash);
+    crash();
+    start(true);
+  }
+  EXPECT_THAT(receive(), ElementsAre("EIO"));
+  expect_disabled();
+  EXPECT_EQ(read(0, "/a"), "ENOENT");
+}
+
+TEST_F(CrashingGuest, ExecutedRequestIsAcknowledgedBeforeTheRingIsDisabled) {
+  crash_during(1, Work::kServing, 1);
+  send(wire::kWrite, zstrings({"/a"}));
+  run->journal.crash_after_append = true;
+  EXPECT_THROW(iterate(), SimulatedCrash);
+  crash();
+  start(true);
+  EXPECT_THAT(receive(), ElementsAre("OK"));
+  expect_disabled();
+}
+
+TEST_F(CrashingGuest, NewDomainDoesNotInheritTheCount) {
+  crash_during(1, Work::kServing);
+  ASSERT_EQ(call(0, wire::kRelease, zstrings({"1"})), "OK");
+  EXPECT_EQ(run->server.crashes().count(1), 0U);
+  crash_during(1, Work::kServing);
+  introduce(1);
+  crash_during(1, Work::kServing, 1);
+  EXPECT_EQ(write(1, "/a", ""), "OK");
+}
+
+TEST_F(CrashingGuest, CleanUpThatCrashesIsAbandoned) {
+  ASSERT_EQ(write(1, "/a", "1"), "OK");
+  crash_during(1, Work::kCleanUp);
+  EXPECT_EQ(call(0, wire::kRelease, zstrings({"1"})), "OK");
+  EXPECT_THAT(run->observer.messages, Contains(HasSubstr("cannot remove the nodes of dom1")));
+  restart();
+  EXPECT_EQ(read(0, "/a"), "1");
+}
+
+TEST_F(CrashingGuest, OnlyTheEventsThatCrashedTheReplayAreDropped) {
+  introduce(2);
+  ASSERT_EQ(call(0, wire::kWatch, zstrings({"/a", "t"})), "OK");
+  crash_during(1, Work::kEvents, 1);
+  for (const DomId domid : {DomId{1}, DomId{2}}) {
+    guest(domid).write_to_ring(
+        support::RingGuest::frame(wire::kWrite, zstrings({"/a/" + std::to_string(domid)})));
+    signal(domid);
+  }
+  run->loop.run_once(true);
+  while (run->rings.has_backlog()) run->rings.serve_backlog();
+  crash_during(1, Work::kEvents, 1);
+  EXPECT_THAT(run->observer.messages, Contains(HasSubstr("last 1 change by dom1")));
+  for (int i = 0; i < 2; ++i) ASSERT_EQ(read(0, "/a/1"), "");
+  EXPECT_THAT(events[0], ElementsAre("/a t", "/a/2 t"));
+}
+
+TEST_F(CrashingGuest, Dom0LosesOnlyTheTransactionsThatCrashTheDaemon) {
+  const auto begin = [this] {
+    return static_cast<TxId>(std::stoul(call(0, wire::kTransactionStart, zstrings({""}))));
+  };
+  const auto id = begin();
+  crash_during(daemon::CrashLedger::kHost, Work::kServing, 3);
+  EXPECT_EQ(write(0, "/a", "", id), "OK");
+  crash_during(daemon::CrashLedger::kHost, Work::kTransactions, 1);
+  EXPECT_THAT(run->observer.messages, Contains(HasSubstr("cannot restore the open transactions")));
+  EXPECT_EQ(write(0, "/a", "", id), "ENOENT");
+  run->server.crashes().forget(daemon::CrashLedger::kHost);
+  restart();
+  EXPECT_EQ(write(0, "/a", "", id), "ENOENT") << "a discarded log stays discarded";
+  const auto next = begin();
+  restart();
+  EXPECT_EQ(write(0, "/a", "", next), "OK");
+}
+
+// --- restored transactions -------------------------------------------------------
+
+TEST_F(InterruptedGuest, RestoredTransactionKeepsItsSnapshotForTheUsualTime) {
+  const std::int64_t max_age_us = transactions::SnapshotLimits().age_us;
+  clock.now_us += 100 * max_age_us;
+  const auto id = start_transaction();
+  restart();
+  const Seq base = connection(1)->branches.at(id)->base_seq();
+  ASSERT_EQ(write(0, "/a", ""), "OK");
+  (void)run->server.tick();
+  EXPECT_EQ(connection(1)->branches.at(id)->base_seq(), base);
+  clock.now_us += max_age_us;
+  (void)run->server.tick();
+  EXPECT_EQ(connection(1)->branches.at(id)->base_seq(), run->head.seq());
+}
+
+TEST_F(InterruptedGuest, LongLogIsLoadedInTheBackgroundAndCountsAsOpenMeanwhile) {
+  const auto id = start_transaction();
+  for (int i = 0; i < 400; ++i) ASSERT_EQ(write(1, "/a", std::to_string(i), id), "OK");
+  crash();
+  start();
+  ASSERT_NE(connection(1)->branch_loader, nullptr);
+  EXPECT_THAT(run->server.open_transactions(), ElementsAre(testing::Pair(connection(1), 0)));
+  EXPECT_TRUE(run->server.rebase_old_transactions());
+  EXPECT_FALSE(run->server.rebase_old_transactions());
+  EXPECT_EQ(connection(1)->branch_loader, nullptr);
+  EXPECT_EQ(run->server.branch_count(), 1U);
+  EXPECT_EQ(read(1, "/a", id), "399");
+}
+
+// --- replayed records ------------------------------------------------------------
+
+TEST_F(InterruptedGuest, ReplayedStateRecordsRepeatExactlyTheirEventsAndRingResets) {
+  const auto effects = [this](const store::StateChange& change, bool was_introduced = false,
+                              store::RequestId request = {}) {
+    const store::Record record = store::StateRecord{.seq = 9, .change = change, .request = request};
+    const store::ReplayedRecord replayed{record, run->head.tree(), run->head.tree(), report.system,
+                                         was_introduced};
+    daemon::ReplayedEvents replayed_events(0);
+    replayed_events.add(replayed);
+    daemon::RingResets resets;
+    resets.add(replayed);
+    Texts texts;
+    for (const auto& event : replayed_events.events())
+      texts.push_back(fmt::format("{}/{}", event.special, event.domid.value()));
+    if (resets.take(7) == 9) texts.emplace_back("reset");
+    EXPECT_EQ(resets.take(7), 0U);
+    return texts;
+  };
+  const store::DomainIntroduced introduced{.domid = 5, .connection = 7};
+  EXPECT_THAT(effects(introduced), ElementsAre("@introduceDomain/5", "reset"));
+  EXPECT_THAT(effects(introduced, true), IsEmpty());
+  EXPECT_THAT(effects(store::DomainIntroduced{.domid = 0, .connection = 7}), ElementsAre("reset"));
+  EXPECT_THAT(effects(store::DomainRemoved{5}, true), ElementsAre("@releaseDomain/5"));
+  EXPECT_THAT(effects(store::DomainRemoved{5}), IsEmpty());
+  EXPECT_THAT(effects(store::DomainShutdown{5, true}), ElementsAre("@releaseDomain/5"));
+  EXPECT_THAT(effects(store::DomainShutdown{5, false}), IsEmpty());
+  EXPECT_THAT(effects(store::DomainDiscovered{5}), IsEmpty());
+  EXPECT_THAT(effects(store::ConnectionReset{7}), ElementsAre("reset"));
+  EXPECT_THAT(effects(store::ConnectionReset{7}, false, {7, 1}), IsEmpty()) << "RESET_WATCHES";
+  EXPECT_THAT(effects(store::ConnectionReset{7, true}), IsEmpty()) << "the ring was disabled";
+}
+
+TEST_F(InterruptedGuest, D18_InterruptedIntroductionFiresBothKindsOfEvent) {
+  ASSERT_EQ(call(0, wire::kWatch, zstrings({"@introduceDomain", "plain"})), "OK");
+  ASSERT_EQ(call(0, wire::kWatch, zstrings({"@introduceDomain", "deep", "1"})), "OK");
+  ASSERT_EQ(read(0, "/"), "");
+  events.clear();
+  create(2);
+  ASSERT_TRUE(run->server.lifecycle().introduce(2, 0, store_port(2)));
+  restart();
+  ASSERT_EQ(read(0, "/"), "");
+  EXPECT_THAT(events[0], ElementsAre("@introduceDomain plain", "@introduceDomain/2 deep"));
+}
+
+TEST_F(InterruptedGuest, ProxyCanReplayTheEventsOfItsOwnWatchesAfterAPosition) {
+  const auto env = make_posix_env();
+  daemon::add_forwarding_commands(run->server, *env);
+  const auto replay = [this](std::initializer_list<std::string_view> arguments) {
+    events.clear();
+    return call(0, wire::kControl, zstrings({client::kReplayCommand}) + zstrings(arguments));
+  };
+  ASSERT_EQ(write(0, "/a/before", ""), "OK");
+  const std::string position = call(0, wire::kControl, zstrings({client::kPositionCommand}));
+  ASSERT_EQ(write(0, "/a/implicit/leaf", ""), "OK");
+  ASSERT_EQ(call(0, wire::kSetPerms, zstrings({"@releaseDomain", "n0"})), "OK");
+  ASSERT_EQ(write(0, "/b", ""), "OK");
+  for (const char* path : {"/a", "/b/below", "@releaseDomain"})
+    ASSERT_EQ(call(0, wire::kWatch, zstrings({path, "t"})), "OK");
+  ASSERT_EQ(call(1, wire::kWatch, zstrings({"/a", "other"})), "OK");
+  ASSERT_EQ(call(0, wire::kRm, zstrings({"/b"})), "OK");
+  const Seq last = run->journal.last_seq();
+
+  EXPECT_EQ(replay({position}), "OK");
+  EXPECT_THAT(events[0], ElementsAre("/a/implicit/leaf t", "/b/below t"));
+  EXPECT_EQ(replay({std::to_string(last)}), "OK");
+  EXPECT_THAT(events[0], IsEmpty());
+  EXPECT_EQ(replay({std::to_string(last + 1)}), "ENOENT");
+  EXPECT_EQ(replay({}), "EINVAL");
+  EXPECT_EQ(replay({"x"}), "EINVAL");
+  EXPECT_EQ(replay({position, position}), "EINVAL");
 }
 
 }  // namespace

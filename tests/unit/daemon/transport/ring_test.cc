@@ -317,5 +317,152 @@ TEST_F(RingTest, J22_RequestMayReintroduceItsOwnDomain) {
   EXPECT_EQ(read(guest, "/"), "");
 }
 
+TEST_F(RingTest, OutageGivesTheCauseAndTheTimeOfTheFirstFailure) {
+  const auto outage = [this](DomId domid) -> std::string {
+    const auto found = rings.outage(domid);
+    if (!found) return "none";
+    return fmt::format("{} since {}: {}", found->disabled ? "disabled" : "unattached",
+                       found->since_us / 1'000'000, found->cause);
+  };
+  Guest& guest = create(1);
+  clock.now_us = 2'000'000;
+  EXPECT_EQ(outage(1), "unattached since 1: unknown event channel");
+  xen.map_errno = EPERM;
+  ASSERT_FALSE(rings.attach(1, guest.port, true));
+  ASSERT_FALSE(rings.attach_store_ring(0));
+  EXPECT_EQ(outage(1), "unattached since 2: cannot map the ring page: Operation not permitted");
+  EXPECT_TRUE(outage(0).starts_with("unattached since 2: cannot map the ring page or read"));
+  clock.now_us = 3'000'000;
+  xen.map_errno = 0;
+  ASSERT_FALSE(rings.attach(1, 99, true));
+  EXPECT_EQ(outage(1), "unattached since 2: cannot bind event channel 99: Invalid argument");
+  introduce(1);
+  EXPECT_EQ(outage(1), "none");
+  server.disable_ring(*guest.connection);
+  EXPECT_EQ(outage(1), "disabled since 1: protocol violation before the daemon last restarted");
+  server.reset_ring(*guest.connection);
+  page(guest).store(protocol::kRingReqProd, 5000);
+  signal(guest);
+  run_until_idle();
+  EXPECT_EQ(outage(1), "disabled since 3: invalid request indices");
+  release(guest);
+  EXPECT_EQ(outage(1), "unattached since 1: unknown event channel");
+}
+
+TEST_F(RingTest, HandoverPassesOnUnfinishedMessagesAndUnmasksThePorts) {
+  using store::migration::LiveConnection;
+  ASSERT_TRUE(rings.watch_domains([] {}));
+  Guest& busy = introduce(1);
+  Guest& idle = introduce(2);
+  Guest& unbound = introduce(3);
+  ASSERT_TRUE(rings.attach(4, create(4).port, true));  // not served yet
+  rings.reintroduce(3, 4711);
+  const std::string value(2000, 'v');
+  ASSERT_EQ(write(busy, "/a", value), "OK");
+  const std::string read_request = support::RingGuest::frame(wire::kRead, zstrings({"/a"}));
+  const std::string reply = support::RingGuest::frame(wire::kRead, value);
+  busy.ring->write_to_ring(read_request + read_request + reply.substr(0, 500));
+  signal(busy);
+  run_until_idle();
+  signal(idle);
+  loop.run_once(true);
+  const auto port_of = [this](const Guest& guest) {
+    return xen.at(guest.domid).channels.at(guest.port);
+  };
+  ASSERT_TRUE(xen.masked(port_of(idle)));
+
+  const std::string rest = reply.substr(protocol::kRingSize);
+  const std::vector<LiveConnection> expected{
+      {.id = busy.connection->id(),
+       .ring = 1,
+       .local_port = port_of(busy),
+       .input = reply.substr(0, 500),
+       .output = rest + reply,
+       .partial = static_cast<std::uint16_t>(rest.size())},
+      {.id = idle.connection->id(), .ring = 2, .local_port = port_of(idle)},
+      {.id = unbound.connection->id(), .ring = 3}};
+  EXPECT_EQ(rings.hand_over(kFeatureError | 16), expected);
+  EXPECT_EQ(page(idle).features(), kFeatureError);
+  EXPECT_FALSE(xen.masked(port_of(idle)));
+  EXPECT_EQ(xen.bound_port_count(), 3U) << "only the VIRQ should have been unbound";
+}
+
+TEST_F(RingTest, ExitUnbindsThePortsUnlessTheyAreBorrowed) {
+  create(1);
+  for (const bool owns_ports : {true, false}) {
+    {
+      daemon::RingServer exiting(loop, xen);
+      exiting.start(server, {.sessions = *sessions, .report = report, .resets = resets});
+      exiting.set_owns_ports(owns_ports);
+      ASSERT_TRUE(exiting.watch_domains([] {}));
+      ASSERT_TRUE(exiting.attach(1, guests.at(1).port, true));
+    }
+    EXPECT_EQ(xen.bound_port_count(), owns_ports ? 0U : 2U);
+  }
+}
+
+TEST_F(RingTest, F7_DomainExceptionIsFoundBehindOtherEventsAndAfterAnOverflow) {
+  EXPECT_TRUE(rings.domain_exception_pending()) << "nothing is known before the VIRQ is bound";
+  int calls = -1;
+  ASSERT_TRUE(rings.watch_domains([&] { ++calls; }));
+  for (DomId domid = 1; domid <= 130; ++domid) introduce(domid);
+  run_until_idle();
+  EXPECT_FALSE(rings.domain_exception_pending());
+  for (const auto& [domid, guest] : guests) signal(guest);
+  xen.raise_domain_exception();
+  EXPECT_TRUE(rings.domain_exception_pending());
+  ASSERT_FALSE(xen.next_pending()) << "the descriptor must not be what wakes the loop";
+  run_until_idle();
+  EXPECT_EQ(calls, 1);
+  xen.raise_domain_exception();
+  xen.overflows = true;
+  run_until_idle();
+  EXPECT_EQ(calls, 2);
+}
+
+TEST_F(RingTest, GuestIsSignalledWhenTheDaemonDisablesOrResetsItsRing) {
+  Guest& guest = introduce(1);
+  const auto is_signalled_by = [&](const std::function<void()>& action) {
+    run_until_idle();
+    const auto before = xen.at(1).notification_count;
+    action();
+    run_until_idle();
+    return xen.at(1).notification_count > before;
+  };
+  EXPECT_TRUE(is_signalled_by([&] {
+    page(guest).store(protocol::kRingReqProd, 5000);
+    signal(guest);
+  }));
+  page(guest).set_features(16);
+  EXPECT_TRUE(is_signalled_by([&] {
+    server.reset_ring(*guest.connection);
+    rings.reset(1);
+  }));
+  EXPECT_EQ(page(guest).features(), 16 | kOfferedFeatures);
+}
+
+TEST_F(RingTest, A27_PeriodicScanFindsReconnectsAndFreeSpaceButSkipsIdleRings) {
+  Guest& guest = introduce(1);
+  introduce(2);
+  const auto scan = [this] {
+    rings.scan(100);
+    const bool has_found_work = rings.has_backlog();
+    run_until_idle();
+    return has_found_work;
+  };
+  ASSERT_EQ(write(guest, "/a", std::string(1500, 'v')), "OK");
+  run_until_idle();
+  EXPECT_FALSE(scan());
+  guest.ring->write_to_ring(support::RingGuest::frame(wire::kRead, zstrings({"/a"})));
+  EXPECT_TRUE(scan());
+  ASSERT_TRUE(guest.ring->read_from_ring());
+  EXPECT_TRUE(scan());
+  EXPECT_EQ(take_messages(guest).size(), 1U);
+  run_until_idle();
+  page(guest).set_connection(1);
+  EXPECT_TRUE(scan());
+  EXPECT_EQ(page(guest).connection(), 0U);
+}
+
 }  // namespace
 }  // namespace vxs::test

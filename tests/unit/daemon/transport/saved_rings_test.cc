@@ -337,5 +337,79 @@ TEST_F(SavedRingBytes, CorruptInputIsRejectedOrHarmless) {
   EXPECT_EQ(other->open_count(), 0U);
 }
 
+// Tries each limit up to the point at which everything fits.
+TEST_F(SavedRingBytes, AnyLimitIsKeptAndCostsTheLargestGuestsAsLittleAsPossible) {
+  const std::string event =
+      RingGuest::frame(wire::kWatchEvent, zstrings({"/a", std::string(180, 't')}));
+  const std::string reply = RingGuest::frame(wire::kRead, std::string(150, 'v'));
+  const auto area = make_area();
+  // dom0 has the most events, and guest n has n - 1.
+  const auto output_of = [&](DomId domid) {
+    std::string output = reply;
+    for (int i = 1; i < (domid == 0 ? 6 : domid); ++i) output += event;
+    return output;
+  };
+  for (const DomId domid : std::array<DomId, 5>{3, 1, 0, 4, 2}) {
+    daemon::SessionSlot& slot = *area->open_slot({.connection = domid + 1U,
+                                                  .kind = daemon::SessionKind::kRing,
+                                                  .peer = {.domid = domid, .command = {}}})
+                                     .value();
+    ASSERT_TRUE(slot.output().append(output_of(domid)));
+    slot.publish({.out_end = slot.output().end()});
+  }
+  using Loss = std::pair<std::size_t, std::size_t>;  // omitted rings, and rings without events
+  std::vector<Loss> losses;
+  for (std::size_t limit = 0; limit < 4000; ++limit) {
+    const auto saved = daemon::save_rings(*area, limit);
+    ASSERT_LE(saved.bytes.size(), limit);
+    if (!losses.empty() && losses.back() == Loss(saved.omitted, saved.lost_events)) continue;
+    losses.emplace_back(saved.omitted, saved.lost_events);
+    if (saved.bytes.empty()) continue;
+    EXPECT_LE(limit - saved.bytes.size(), 150 * (5 - saved.omitted)) << "the estimate is close";
+    const auto restored = make_area();
+    ASSERT_EQ(daemon::restore_rings(saved.bytes, *restored), 5 - saved.omitted);
+    ASSERT_NE(daemon::test::find_slot(*restored, 1), nullptr) << "dom0 comes first";
+    for (const daemon::SessionSlot* slot : restored->open_slots()) {
+      const DomId domid = slot->peer().domid;
+      EXPECT_EQ(slot->sendable(), domid + saved.lost_events > 4 ? reply : output_of(domid));
+    }
+  }
+  EXPECT_EQ(losses, (std::vector<Loss>{
+                        {5, 3}, {4, 3}, {3, 3}, {2, 3}, {1, 3}, {0, 3}, {0, 2}, {0, 1}, {0, 0}}));
+}
+
+TEST_F(SavedRingBytes, EachFieldAcceptsItsLargestValueAndNoMore) {
+  constexpr std::uint64_t k32 = 0xFFFF'FFFF, k64 = ~std::uint64_t{0};
+  // In the order of docs/internals/journal-format.md. `sent` is limited by the output.
+  const std::array<std::uint64_t, 10> largest{k64, 0xFFFF, k32, k64, k64, k32, k32, k32, k32, 2};
+  const auto encode = [](const auto& fields) {
+    std::string bytes;
+    append_varint(bytes, k64);
+    for (const std::uint64_t field : fields) append_varint(bytes, field);
+    return bytes + "\1i\2ou\3log";
+  };
+  const auto area = make_area();
+  ASSERT_EQ(daemon::restore_rings(encode(largest), *area), 1U);
+  const daemon::SessionSlot& slot = *area->open_slots().at(0);
+  EXPECT_EQ(largest,
+            (std::array<std::uint64_t, 10>{
+                slot.connection(), slot.peer().domid, slot.peer().features, slot.ring_reset_seq(),
+                slot.progress().handled, slot.next_tx(), slot.credit_refill_time(), slot.req_cons(),
+                slot.rsp_prod(), slot.sent()}));
+  for (std::size_t i = 0; i < largest.size(); ++i) {
+    auto fields = largest;
+    if (++fields[i] == 0) continue;
+    EXPECT_EQ(daemon::restore_rings(encode(fields), *make_area()), std::nullopt) << i;
+  }
+}
+
+TEST_F(SavedRingBytes, RingsWithoutASlotAreSkipped) {
+  const auto area = make_area({.slots = 16, .output_limit = 1U << 16, .log_limit = 1U << 16});
+  for (ConnectionId connection = 1; connection <= 8; ++connection) add(*area, connection, 1, 1, 1);
+  const auto smaller = make_area();
+  EXPECT_EQ(daemon::restore_rings(daemon::save_rings(*area, 10'000).bytes, *smaller),
+            smaller->ring_limit());
+}
+
 }  // namespace
 }  // namespace vxs::test
