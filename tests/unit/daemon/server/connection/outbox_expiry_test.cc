@@ -197,5 +197,48 @@ TEST_F(OutboxQuota, ClearAndDestructorReleaseAllCharges) {
   EXPECT_EQ(outstanding(), 0U);
 }
 
+TEST_F(OutboxQuota, G6_EventsOfALongQueueAreAlsoChargedForTheirMetadata) {
+  const auto surcharge = [&] {
+    EXPECT_EQ(charged(), outbox.charged_bytes());
+    return charged() - outbox.unsent_bytes();
+  };
+  for (int i = 0; i < 1024; ++i) event("/" + std::to_string(i), 1);
+  reply("not an event");
+  EXPECT_EQ(surcharge(), 0U);
+  for (const char* path : {"/a", "/b"}) ASSERT_TRUE(outbox.append_event(path, "t", {.source = 9}));
+  EXPECT_EQ(surcharge(), 2 * 48U);
+  EXPECT_EQ(outbox.coalescible_guest_charge(), outbox.coalescible_guest_bytes() + 2 * 48);
+  for (const std::size_t left : {48U, 0U, 0U}) {
+    outbox.sent(protocol::decode_frame(outbox.sendable()).consumed);
+    EXPECT_EQ(surcharge(), left);
+    EXPECT_EQ(outbox.coalescible_guest_charge(), outbox.coalescible_guest_bytes() + left);
+  }
+}
+
+TEST_F(OutboxQuota, EveryEventIsCountedAsSentMergedCoalescedDroppedOrUnread) {
+  const auto fire = [&](const char* path, daemon::EventSource source, std::int64_t time_us) {
+    (void)outbox.append_event(path, "t",
+                              {.source = source, .watch_path_size = 2, .queued_us = time_us});
+  };
+  fire("/a/old", 7, 1);
+  for (const char* path : {"/a/b/1", "/a/b/2", "/a/b/2", "/a/b/3", "/c/1"}) fire(path, 8, 2);
+  fire("/a/x", 9, 2);
+  EXPECT_EQ(outbox.guest_sources(), (std::vector<daemon::EventSource>{8, 7, 9}));
+  const std::array<daemon::EventSource, 2> sources{9, 8};
+  const auto result = outbox.coalesce(sources);
+  EXPECT_EQ(std::pair(result.events, result.max_per_watch),
+            (std::pair<std::size_t, std::size_t>(3, 3)));
+  EXPECT_EQ(outbox.guest_sources(), std::vector<daemon::EventSource>{7});
+  fire("/a/b/4", 8, 3);
+  EXPECT_EQ(sendable_payloads(), (Texts{"/a/old", "/a/b", "/c/1", "/a/x"}));
+  EXPECT_EQ(outbox.expire(2), 3U);
+  EXPECT_EQ(sendable_payloads(), Texts{"/a/b"}) << "it stands for a later event too";
+  EXPECT_EQ(charged(), outbox.unsent_bytes());
+  outbox.sent(outbox.sendable().size());
+  const auto& counts = outbox.event_counts();
+  EXPECT_EQ(std::tuple(counts.sent, counts.merged, counts.coalesced, counts.dropped),
+            std::tuple(1, 1, 4, 3));
+}
+
 }  // namespace
 }  // namespace vxs::test

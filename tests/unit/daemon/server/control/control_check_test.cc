@@ -73,5 +73,34 @@ TEST_F(ControlCheck, H2_ReportsQueueAccountingMismatch) {
   check_accounting();
 }
 
+TEST_F(ControlCheck, H2_ReportsWrongCountsEvenIfTheBytesAgree) {
+  guest.account->add_watches(1, 0);
+  EXPECT_THAT(control({"check"}), HasSubstr("recorded watches 2 (16 bytes)"));
+  guest.account->add_watches(-1, 0);
+  guest.account->add_transactions(1, 0);
+  EXPECT_THAT(control({"check"}), HasSubstr("transactions 1 (0 bytes)"));
+  guest.account->add_transactions(-1, 0);
+  for (const auto& [nodes, bytes] : {std::pair(1, 0), {0, 1}}) {
+    guest.account->add_nodes(nodes, bytes);
+    EXPECT_THAT(control({"check"}), HasSubstr("node accounting mismatch"));
+    guest.account->add_nodes(-nodes, -bytes);
+  }
+}
+
+TEST_F(ControlCheck, H2_ReportsNodesOfAnOwnerWithoutAnAccount) {
+  ASSERT_EQ(mkdir(dom0, "/a"), "OK");
+  head.set_ledger(nullptr);
+  ASSERT_EQ(set_perms(dom0, "/a", {"n9"}), "OK");
+  EXPECT_THAT(control({"check"}),
+              HasSubstr("domain 9: node accounting mismatch: recorded 0 (0 bytes)"));
+}
+
+TEST_F(ControlCheck, H2_ManyFindingsAreLimitedAndFitIntoTheReply) {
+  for (int i = 0; i < 30; ++i) ASSERT_EQ(mkdir(dom0, fmt::format("/{:x<300}", i)), "OK");
+  ASSERT_TRUE(head.commit({}, 1, 0));
+  EXPECT_GT(control({"check"}).size(), protocol::kMaxPayload - 10);
+  EXPECT_EQ(observer.errors.size(), 20U);
+}
+
 }  // namespace
 }  // namespace vxs::test

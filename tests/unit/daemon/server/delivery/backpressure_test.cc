@@ -350,6 +350,9 @@ TEST_F(EventBlame, FrontendCannotHaveItsBackendDisabled) {
   EXPECT_EQ(responsible_for_event(guest, 7, state), 5);
   EXPECT_EQ(responsible_for_event(make_guest(7), 5, state), 5);
   EXPECT_EQ(responsible_for_event(dom0, 5, state), 5);
+  EXPECT_EQ(
+      responsible_for_event(guest, daemon::CrashLedger::kHost, "/local/domain/7/device/vif/0"), 5);
+  EXPECT_EQ(responsible_for_event(guest, 7, "/other"), 5);
 }
 
 TEST_F(SlowWatcher, CoalescingKeepsPartlySentAndSpecialEvents) {
@@ -511,6 +514,94 @@ TEST_F(SlowWatcher, EachTickTriesToSendToACongestedSocket) {
   advance(kSecond / 4);
   server.delivery().take_dirty(sockets);
   EXPECT_THAT(sockets, ElementsAre(&watcher));
+}
+
+TEST_F(SlowWatcher, B9_EventIsDroppedAndCountedOnlyIfItExceedsAMessage) {
+  const std::string token(protocol::kMaxPayload - sizeof "/shared/a" - 1, 't');
+  auto& watcher = connect();
+  ASSERT_EQ(watch(watcher, "/shared", token), "OK");
+  for (const char* path : {"/shared/a", "/shared/ab"}) ASSERT_EQ(write(dom0, path, ""), "OK");
+  EXPECT_THAT(take_output(watcher), ElementsAre("event /shared/a " + token));
+  EXPECT_EQ(std::pair(losses().dropped, watcher.outbox.event_counts().dropped),
+            (std::pair<std::uint64_t, std::uint64_t>(1, 1)));
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("its path and token exceed 4096 bytes")));
+}
+
+TEST_F(SlowWatcher, D16_EventMayFillTheMemoryQuotaExactly) {
+  auto& watcher = add_watch(make_guest(7));
+  const std::size_t event_bytes = protocol::kHeaderSize + sizeof "/shared/a" + sizeof "t";
+  set_quota(7, "memory", quota_usage(watcher, Quota::kMemory).used + event_bytes);
+  for (const char* path : {"/shared/ab", "/shared/a"}) ASSERT_EQ(write(dom0, path, ""), "OK");
+  EXPECT_THAT(take_output(watcher), ElementsAre("event /shared/a t"));
+  EXPECT_EQ(watcher.outbox.event_counts().dropped, 1U);
+}
+
+TEST_F(SlowWatcher, D16_InheritedEventsAreExemptUpToHalfOfTheQuota) {
+  daemon::SessionStream& output = new_output();
+  daemon::Outbox earlier;
+  earlier.attach(output, 0, 0);
+  for (int i = 0; i < 40; ++i) ASSERT_TRUE(earlier.append_event("/" + long_name(i), "t", {}));
+  const std::size_t inherited = earlier.unsent_bytes();
+  domains.apply(store::DomainDiscovered{.domid = 7});
+  auto& driver = server.add_connection(
+      {.id = 99, .caller = {.domid = 7, .privileged = false}, .command = {}, .ring = true});
+  driver.outbox.attach(output, 0, clock.now_us);
+  for (const std::size_t quota : {inherited, 4 * inherited}) {
+    set_quota(7, "memory", quota);
+    const std::size_t free = quota == inherited ? quota / 2 : quota;
+    auto& backpressure = server.delivery().backpressure();
+    EXPECT_TRUE(backpressure.reserve_space(driver, daemon::kHostSource, free));
+    EXPECT_FALSE(backpressure.reserve_space(driver, daemon::kHostSource, free + 1));
+  }
+}
+
+TEST_F(SlowWatcher, A14_Dom0WritersWaitExactlyWhileTheQueueIsMoreThanHalfFull) {
+  auto& watcher = add_watch(connect());
+  for (int i = 0; watcher.outbox.unsent_bytes() <= kQueueLimit / 2; ++i) {
+    ASSERT_FALSE(dom0.is_backed_up());
+    // Each event has 2048 bytes.
+    ASSERT_EQ(write(dom0, fmt::format("/shared/{:n<2021}", i), ""), "OK");
+  }
+  server.end_iteration();
+  EXPECT_TRUE(dom0.is_backed_up());
+  std::vector<Connection*> woken;
+  server.delivery().take_dirty(woken);
+  read_one(watcher);
+  server.end_iteration();
+  EXPECT_FALSE(dom0.is_backed_up());
+  server.delivery().take_dirty(woken);
+  EXPECT_THAT(woken, ElementsAre(&dom0));
+}
+
+TEST_F(SlowWatcher, G5_OnlyLargeCommitsUseUpTheBudgetForEvents) {
+  auto& backpressure = server.delivery().backpressure();
+  for (int i = 0; i < 100; ++i) ASSERT_NE(backpressure.budget_for(guest.id(), 100).bytes, 0U);
+  EXPECT_NE(backpressure.budget_for(guest.id(), 101).bytes, 0U);
+  EXPECT_NE(backpressure.budget_for(guest.id(), 4096 - 101).bytes, 0U);
+  EXPECT_NE(backpressure.budget_for(guest.id(), 100).bytes, 0U);
+  EXPECT_EQ(backpressure.budget_for(guest.id(), 101).bytes, 0U);
+}
+
+TEST_F(SlowWatcher, G5_FloodIsBlamedOnALivingWriterUnlessAGuestsWatchesCausedIt) {
+  auto& driver = make_guest(7);
+  const auto is_blamed = [&](Connection& watcher, daemon::EventSource writer, std::size_t events) {
+    const daemon::EventLosses before = losses();
+    ++clock.now_us;
+    server.delivery().backpressure().record_flood(watcher, writer, {events, events});
+    EXPECT_EQ(losses().coalesced, before.coalesced + events);
+    if (losses().floods.count == before.floods.count) return false;
+    EXPECT_EQ(losses().floods.count, before.floods.count + 1);
+    EXPECT_EQ(losses().floods.time_us, clock.now_us);
+    return true;
+  };
+  EXPECT_FALSE(is_blamed(dom0, guest.id(), 0));
+  EXPECT_TRUE(is_blamed(dom0, guest.id(), 2));
+  EXPECT_FALSE(is_blamed(driver, guest.id(), 31));
+  EXPECT_TRUE(is_blamed(driver, guest.id(), 32));
+  EXPECT_FALSE(is_blamed(guest, guest.id(), 32));
+  EXPECT_FALSE(is_blamed(dom0, 4711, 32));
+  guest.receives_events = false;
+  EXPECT_FALSE(is_blamed(dom0, guest.id(), 32));
 }
 
 }  // namespace

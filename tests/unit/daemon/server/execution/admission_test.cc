@@ -92,6 +92,7 @@ TEST_F(HeldRequests, GuardOutlastsOtherTransactionsOfTheSameClient) {
   observer.enable_trace(logging::TraceSwitch::kWrl);
   EXPECT_TRUE(is_held(wire::kMkdir, zstrings({"/shared/child"})));
   EXPECT_THAT(observer.traced, Contains(HasSubstr("5 delayed by up to 50 ms: MKDIR")));
+  EXPECT_EQ(server.admission().delayed_writes(), 1U);
 }
 
 // Regression test: only the path in the request was checked, not the ancestors that it creates.

@@ -142,5 +142,84 @@ TEST_F(LowJournalSpace, Bug_DisablingAndResettingRingIsCharged) {
   EXPECT_EQ(guest.account->throttle_reasons(), daemon::kThrottleJournal);
 }
 
+TEST_F(LowJournalSpace, G3_DeepPathsWeighMoreInTheBacklogOfTheHistory) {
+  std::string deep = "d";
+  for (int i = 0; i < 500; ++i) deep += "/d";
+  ASSERT_EQ(mkdir(guest, deep), "OK");
+  const auto requests_until_low = [&](const std::function<void()>& request) {
+    server.accounts().trim_history_backlog(journal.last_seq());
+    server.wake();
+    int count = 0;
+    for (; !server.accounts().journal_space_low() && count < 100; ++count) request();
+    return count;
+  };
+  // Each directory counts as 32 bytes, and space is low above 500,000.
+  EXPECT_NEAR(requests_until_low([&] { (void)write(guest, deep, ""); }), 29, 2);
+  const auto abort_write = [&] {
+    const auto id = start(guest);
+    (void)write(guest, deep, "", id);
+    (void)end(guest, id, "F");
+  };
+  EXPECT_NEAR(requests_until_low(abort_write), 29, 2);
+  EXPECT_EQ(requests_until_low([&] { (void)write(dom0, "/local/domain/5/" + deep, ""); }), 100);
+}
+
+TEST_F(LowJournalSpace, G4_RequestWaitsAMinuteForSpace) {
+  journal.journal_bytes = 750'000;
+  server.wake();
+  ASSERT_EQ(write(guest, "a", ""), "no reply");
+  EXPECT_EQ(server.next_wake_us(), clock.now_us + 60'000'000);
+  clock.now_us += 60'000'000 - 1;
+  server.end_iteration();
+  EXPECT_EQ(take_output(guest), Texts{});
+  clock.now_us += 1;
+  server.end_iteration();
+  EXPECT_EQ(take_output(guest), Texts{"ENOSPC"});
+  EXPECT_EQ(write(dom0, "/a", ""), "OK");
+}
+
+TEST_F(LowJournalSpace, TickIsNeededForEachKindOfPendingWorkAndOtherwiseNot) {
+  const auto expect_ticks_between = [&](const char* work, const auto& begin, const auto& finish) {
+    begin();
+    EXPECT_TRUE(server.needs_tick()) << work;
+    finish();
+    (void)server.tick();
+    EXPECT_FALSE(server.needs_tick()) << work;
+  };
+  const auto nothing = [] {};
+  expect_ticks_between("start", nothing, nothing);
+  TxId id = 0;
+  expect_ticks_between(
+      "transaction", [&] { id = start(dom0); }, [&] { (void)end(dom0, id); });
+  expect_ticks_between(
+      "events", [&] { (void)watch(guest, "a", "t"); }, nothing);
+  expect_ticks_between(
+      "dropped events", [&] { guest.account->record_dropped_events(); }, nothing);
+  expect_ticks_between(
+      "requests",
+      [&] {
+        for (int i = 0; i < 2000; ++i) (void)read(dom0, "/");
+      },
+      nothing);
+  expect_ticks_between(
+      "low space", [&] { server.accounts().advance(600'000); }, nothing);
+  expect_ticks_between(
+      "failing journal",
+      [&] {
+        journal.append_errno = EDQUOT;
+        EXPECT_EQ(write(dom0, "/a", ""), "ENOSPC");
+      },
+      [&] { journal.append_errno = 0; });
+  EXPECT_EQ(observer.infos, Texts{"writes resumed: the journal is writable again"});
+  bool can_write = false;
+  expect_ticks_between(
+      "start-up records", [&] { server.start([&] { return can_write; }); },
+      [&] { can_write = true; });
+  server.admission().hold_transaction_starts(true);
+  expect_ticks_between(
+      "held request", [&] { send_request(guest, wire::kTransactionStart, zstrings({""})); },
+      [&] { server.reset_ring(guest); });
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -4,6 +4,7 @@
 
 #include "daemon/server/server_status.hh"
 #include "tests/support/daemon/core_fixture.hh"
+#include "tests/support/daemon/quota_fixture.hh"
 
 namespace vxs::test {
 namespace {
@@ -216,6 +217,50 @@ TEST_F(SnapshotBaseline, StatusReportsOnlyTheMemoryOfOldVersions) {
   const auto bytes = daemon::server_status(server).snapshot_bytes;
   EXPECT_GE(bytes, 5 * 2000U);
   EXPECT_LT(bytes, 10 * 2000U);
+}
+
+class SupersededNodes : public QuotaTest {
+ protected:
+  SupersededNodes()
+      : QuotaTest(FakeJournal::Mode::kImmediate,
+                  options_with_limits({.bases = 10'000, .bytes = 100'000, .steps = 10})) {}
+  static constexpr protocol::Header kWrite{.type = wire::kWrite};
+};
+
+TEST_F(SupersededNodes, GuestThatFillsOldVersionsFreesThemBeforeItsNextRequest) {
+  auto& bystander = make_guest(6);
+  int writes = 0;
+  for (; server.prepare(guest, kWrite, ""); ++writes) {
+    ASSERT_LT(writes, 600);
+    (void)start(dom0);
+    ASSERT_EQ(write(guest, "a", fmt::format("{:x<2000}", writes)), "OK");
+  }
+  EXPECT_GT(writes, 300) << "a guest may supersede a MiB without waiting";
+  EXPECT_TRUE(server.prepare(bystander, kWrite, ""));
+  for (int calls = 0; !server.prepare(guest, kWrite, ""); ++calls) ASSERT_LT(calls, 600);
+  EXPECT_LE(head.old_version_bytes(), 100'000U);
+
+  clock.now_us += transactions::SnapshotLimits().age_us;
+  while (server.rebase_old_transactions()) continue;
+  EXPECT_TRUE(server.prepare(guest, kWrite, ""));
+  for (int i = 0; i < 2; ++i) ASSERT_EQ(write(guest, "a", "small"), "OK");
+  EXPECT_EQ(guest.account->superseded().last_seq, head.seq() - 1) << "the second is in place";
+  for (int i = 0; i < 200; ++i) {
+    (void)start(dom0);
+    ASSERT_EQ(write(bystander, "a", fmt::format("{:x<2000}", i)), "OK");
+  }
+  EXPECT_TRUE(server.prepare(guest, kWrite, "")) << "its own old versions are gone";
+}
+
+TEST_F(SupersededNodes, EachClientIsListedWithTheStartOfItsOldestTransaction) {
+  const std::int64_t first_us = clock.now_us;
+  for (auto* client : {&guest, &dom0, &guest}) {
+    (void)start(*client);
+    clock.now_us += 10;
+  }
+  (void)connect();
+  using Open = std::vector<std::pair<const daemon::Connection*, std::int64_t>>;
+  EXPECT_EQ(server.open_transactions(), (Open{{&dom0, first_us + 10}, {&guest, first_us}}));
 }
 
 }  // namespace

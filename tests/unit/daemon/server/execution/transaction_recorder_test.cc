@@ -115,14 +115,21 @@ TEST_F(TransactionRecords, CommitHasItsStepsAndItsStartDespiteARebase) {
 }
 
 TEST_F(TransactionRecords, DoomedTransactionHasItsLaterWrites) {
-  reset_tree();
-  const TxId id = open(dom0, "read /d/a; write /d/early 1");
-  run(other, "write /d/a 1");
-  rebase();
-  run(dom0, "write /d/late 1", id);
-  ASSERT_EQ(end(dom0, id), "EAGAIN");
-  EXPECT_EQ(last.change_count, 2U);
-  EXPECT_EQ(last.cause, head.seq());
+  for (const bool has_late_write : {false, true}) {
+    for (const bool is_rebased_again : {false, true}) {
+      reset_tree();
+      const TxId id = open(dom0, "read /d/a; write /d/early 1");
+      run(other, "write /d/a 1");
+      const Seq cause = head.seq();
+      rebase();
+      if (has_late_write) run(dom0, "write /d/late 1", id);
+      run(other, "write /d/s/x 1");
+      if (is_rebased_again) rebase();
+      ASSERT_EQ(end(dom0, id), "EAGAIN");
+      EXPECT_EQ(last.change_count, has_late_write ? 2U : 1U);
+      EXPECT_EQ(last.cause, cause);
+    }
+  }
 }
 
 TEST_F(TransactionRecords, LongValueIsOmittedAndNeverTruncated) {
@@ -331,6 +338,157 @@ TEST_F(TransactionRecords, OverwritesAreMarkedIncompleteAtEachLimit) {
     ASSERT_EQ(end(dom0, id), "OK");
     EXPECT_EQ(last.overwrites.size(), listed);
     EXPECT_TRUE(last.details.overwrites_incomplete);
+  }
+}
+
+TEST_F(TransactionRecords, OverwritesThatDoNotFitIntoTheJournalAreMarkedIncomplete) {
+  for (const bool overwrites : {false, true}) {
+    journal.journal_bytes = 0;
+    const TxId id = open(dom0, "write /a mine");
+    run(other, overwrites ? "write /a theirs" : "write /b theirs");
+    journal.journal_bytes = 900'000;
+    ASSERT_EQ(end(dom0, id), "OK");
+    EXPECT_EQ(last.steps.size() + last.overwrites.size(), 0U);
+    EXPECT_EQ(last.details.overwrites_incomplete, overwrites);
+  }
+}
+
+// Tries each amount of free space around the size of a record with steps and overwrites.
+TEST_F(TransactionRecords, OptionalDetailsNeverExceedTheSpareSpace) {
+  constexpr std::uint64_t kLimit = 875'000;  // for dom0: seven eighths of the journal
+  const std::string path = '/' + std::string(1000, 'p');
+  run(other, fmt::format("write /r {:x<250}", ""));
+  bool had_details = false;
+  for (std::uint64_t free = 0; free < 20'000 && !had_details; free += 100) {
+    journal.journal_bytes = 0;
+    run(other, "mkdir /d");
+    const TxId id = open(dom0, "rm /d");
+    for (int i = 0; i < 20; ++i) (void)read(dom0, "/r", id);
+    for (int i = 0; i < 3; ++i) run(other, fmt::format("write /d{}{} 1", path, i));
+    journal.journal_bytes = kLimit - free;
+    ASSERT_EQ(end(dom0, id), "OK");
+    had_details = !last.steps.empty();
+    EXPECT_EQ(last.overwrites.size(), had_details ? 3U : 0U);
+    EXPECT_TRUE(!had_details || journal.frame_sizes.back() <= free) << free;
+  }
+  EXPECT_TRUE(had_details);
+}
+
+TEST_F(TransactionRecords, RecordsNameTheClientTheTimeAndTheOutcome) {
+  Texts records;
+  journal.on_append = [&](const store::Record& record) {
+    const auto describe = [](const store::Origin& by) {
+      return fmt::format("dom{} #{} {}/{} {}@{} <{}>", by.domid, by.connection, by.pid, by.uid,
+                         by.command, by.host, by.started_by);
+    };
+    std::visit([&](const auto& typed) { EXPECT_EQ(typed.time_us, clock.now_us); }, record);
+    if (const auto* commit = std::get_if<store::CommitRecord>(&record)) {
+      records.push_back(fmt::format("{} first {} kind {} tx {} base {} rebased {}",
+                                    describe(commit->origin), commit->origin.first_seq,
+                                    static_cast<int>(commit->kind), commit->tx_id, commit->base_seq,
+                                    commit->details.rebased_to));
+    } else if (const auto* attempt = std::get_if<store::AttemptRecord>(&record)) {
+      records.push_back(fmt::format("{} tx {} base {} {} {} by {} of dom{}",
+                                    describe(attempt->origin), attempt->tx_id, attempt->base_seq,
+                                    attempt->request, attempt->path, attempt->blocking_seq,
+                                    attempt->blocking_domid));
+    } else if (const auto* state = std::get_if<store::StateRecord>(&record)) {
+      records.push_back(fmt::format("{} watch {}", describe(state->watcher), state->watch_number));
+    }
+  };
+  const auto records_of = [&](const std::function<void()>& action) {
+    ++clock.now_us;
+    action();
+    return std::exchange(records, {});
+  };
+  const auto identify = [](daemon::Connection& client, const char* command) {
+    client.set_process(12, command);
+    client.set_forwarded("h", 34);
+    client.set_started_by_lookup([] { return "sh"; });
+  };
+  identify(dom0, "xl");
+  identify(other, "xenstore-watch");
+  EXPECT_EQ(records_of([&] { run(dom0, "begin; write /a 1; commit; write /a 2"); }),
+            (Texts{"dom0 #1 12/34 xl@h <sh> first 0 kind 2 tx 1 base 2 rebased 0",
+                   "dom0 #1 12/34 xl@h <> first 3 kind 1 tx 0 base 0 rebased 0"}));
+  EXPECT_EQ(records_of([&] {
+              const TxId id = open(dom0, "ls /local/domain/5; write /a 3");
+              run(guest, "write a 1");
+              EXPECT_EQ(end(dom0, id), "EAGAIN");
+            }),
+            (Texts{"dom5 #1005 0/0 @ <> first 0 kind 1 tx 0 base 0 rebased 0",
+                   "dom0 #1 12/34 xl@h <> tx 2 base 4 DIRECTORY /local/domain/5 by 5 of dom5"}));
+  EXPECT_EQ(records_of([&] {
+              for (const char* token : {"0", "1"}) EXPECT_EQ(watch(other, "/w", token), "OK");
+              EXPECT_EQ(call(other, wire::kUnwatch, zstrings({"/w", "1"})), "OK");
+              server.session_closed(other);
+              server.session_closed(other);
+            }),
+            (Texts{"dom0 #2 12/0 xenstore-watch@h <sh> watch 0",
+                   "dom0 #2 12/0 xenstore-watch@h <sh> watch 1",
+                   "dom0 #2 12/0 xenstore-watch@h <> watch 1",
+                   "dom0 #2 12/0 xenstore-watch@h <> watch 0"}));
+  daemon::Connection& writer = connect();
+  identify(writer, "xenopsd");
+  EXPECT_EQ(records_of([&] {
+              EXPECT_EQ(watch(writer, "/w", "t"), "OK");
+              run(writer, "write /a 4; write /a 5");
+            }),
+            (Texts{"dom0 #3 12/0 xenopsd@h <> watch 0",
+                   "dom0 #3 12/34 xenopsd@h <sh> first 0 kind 1 tx 0 base 0 rebased 0",
+                   "dom0 #3 12/34 xenopsd@h <> first 12 kind 1 tx 0 base 0 rebased 0"}));
+}
+
+TEST_F(TransactionRecords, StepsKeepDataUpToItsLimit) {
+  run(dom0, "mkdir /empty");
+  const TxId id = open(dom0, fmt::format("write /a {:x<256}; read /a; rm /none/x", ""));
+  (void)call(dom0, wire::kDirectoryPart, zstrings({"/empty", "0"}), id);
+  run(dom0, "perms /a; mkdir /b; commit", id);
+  const std::string value(256, 'x');
+  EXPECT_EQ(last.steps, (Texts{"WRITE /a " + value, "READ /a " + value, "RM /none/x ENOENT",
+                               "DIRECTORY_PART /empty ", "GET_PERMS /a n0,", "MKDIR /b "}));
+}
+
+TEST_F(TransactionRecords, OverwrittenPathsAreLimitedInTotalSize) {
+  constexpr std::size_t kPathBytes = TransactionDetails::kMaxOverwriteBytes / 2;
+  for (const std::size_t excess : {0U, 1U}) {
+    reset_tree();
+    const TxId id = open(dom0, "rm /d");
+    run(other, fmt::format("write {:a<{}} 1; write {:b<{}} 1", "/d/", kPathBytes, "/d/",
+                           kPathBytes + excess));
+    ASSERT_EQ(end(dom0, id), "OK");
+    EXPECT_EQ(last.overwrites.size(), 2 - excess);
+    EXPECT_EQ(last.details.overwrites_incomplete, excess != 0);
+  }
+}
+
+TEST_F(TransactionRecords, ChangeCountsAsSeenOnlyIfARequestCouldRevealIt) {
+  // The guest's requests follow a rebase, so they see the other client's change.
+  const std::vector<std::tuple<const char*, const char*, bool>> cases{
+      {"write /d/a 1", "read /d/a; write /d/a 2", false},
+      {"write /d/a 1", "perms /d/a; ls /d/a; ls /d; read /d; write /d/a 2", true},
+      {"write /d/a 1", "mkdir /d/a; write /d/s 1; rm /d/s; read /d/a; write /d/a 2", false},
+      {"write /d/a 1", "write /d/a 2; read /d/a", true},
+      {"write /d/a 1", "rm /d/a; read /d/a", true},
+      {"write /d/a 1; chmod /d/a w0", "read /d/a; write /d/a 2", true},
+      {"chmod /d/a b5", "perms /d/a; chmod /d/a n5", false},
+      {"chmod /d/a b5", "write /d/a 0; perms /d/a; chmod /d/a n5", false},
+      {"chmod /d/a b5", "read /d/a; chmod /d/a n5; perms /d/a", true},
+      {"mkdir /d/n", "ls /d; rm /d/n", false},
+      {"mkdir /d/n", "perms /d/n; rm /d/n", false},
+      {"mkdir /d/n", "read /d; ls /d/s; rm /d/n", true},
+      {"mkdir /d/n", "mkdir /d/n/x; ls /d; rm /d/n", true},
+      {"mkdir /d/n", "write /d/n 1; ls /d; rm /d/n", true},
+      {"rm /d/a", "read /d/a; write /d/a 2", false},
+      {"rm /d/a", "mkdir /d/b; ls /d; write /d/a 2", false},
+      {"rm /d/a", "mkdir /d/a; ls /d", true}};
+  for (const auto& [theirs, mine, is_overwritten] : cases) {
+    reset_tree();
+    const TxId id = start(guest);
+    run(other, theirs);
+    rebase();
+    run(guest, std::string(mine) + "; commit", id);
+    EXPECT_EQ(last.overwrites.size(), is_overwritten ? 1U : 0U) << theirs << " | " << mine;
   }
 }
 

@@ -1,4 +1,5 @@
 // Tests that the clean-up after a domain costs only that domain, however many nodes are involved.
+#include "daemon/server/initial_tree.hh"
 #include "tests/unit/daemon/server/lifecycle/lifecycle_fixture.hh"
 
 namespace vxs::test {
@@ -174,6 +175,50 @@ TEST_F(CleanUp, F8_RequestForAReusedDomidWaitsForThePredecessor) {
   EXPECT_EQ(owned_nodes(), 1U);
   EXPECT_EQ(introduce(5), "OK");
   EXPECT_EQ(read(*rings.rings.at(5).connection, "/new"), "v");
+}
+
+TEST_F(CleanUp, DaemonsOwnRecordsNameTheirReasonAndTheirDomain) {
+  Texts records;
+  journal.on_append = [&](const store::Record& record) {
+    if (const auto* start = std::get_if<store::StartRecord>(&record)) {
+      records.push_back(fmt::format("start {} {} {} {} at {}", start->boot_id, start->incarnation,
+                                    start->version, start->history.seq, start->time_us));
+    }
+    const auto* commit = std::get_if<store::CommitRecord>(&record);
+    if (commit == nullptr || commit->kind != store::CommitKind::kDaemon) return;
+    const store::Origin& by = commit->origin;
+    std::string text =
+        fmt::format("{} by {}/{}/{}:", commit->note, by.domid, by.incarnation, by.connection);
+    for (const store::Change& change : commit->changes)
+      text +=
+          fmt::format(change.implicit ? fmt::runtime(" ({})") : fmt::runtime(" {}"), change.path);
+    records.push_back(text);
+  };
+  ASSERT_TRUE(server().record_start("boot", 7, "1.0", {.seq = 8}));
+  ASSERT_EQ(write(*dom0, "/tool", ""), "OK");
+  ASSERT_TRUE(daemon::commit_initial_tree(server()));
+  EXPECT_THAT(std::exchange(records, {}),
+              ElementsAre("start boot 7 1.0 8 at 1000000",
+                          "create initial tree by 0/0/0: (/) (@introduceDomain) (@releaseDomain) "
+                          "(/tool/xenstored)"));
+  for (const std::string reason : {"released", "destroyed"}) {
+    daemon::Connection& owner = guest(5);
+    const std::string by = fmt::format("5/{}/{}", owner.caller().incarnation, owner.id());
+    ASSERT_EQ(put("/local/domain/5", {"n0", "r5"}), "OK");
+    ASSERT_EQ(write(owner, "/shared/a/b", ""), "OK");
+    reason == "released" ? (void)release(5) : destroy_domain(5);
+    EXPECT_THAT(std::exchange(records, {}), ElementsAre("clean up after dom5 (" + reason + ") by " +
+                                                        by + ": /shared/a (/local/domain/5)"));
+  }
+}
+
+TEST_F(CleanUp, G3_CountsTowardsTheBacklogOfTheHistory) {
+  large_guest();
+  server().accounts().set_journal_budget(400'000);
+  server().accounts().trim_history_backlog(journal.last_seq());
+  destroy_domain(5);
+  server().wake();
+  EXPECT_TRUE(server().accounts().journal_space_low());
 }
 
 }  // namespace

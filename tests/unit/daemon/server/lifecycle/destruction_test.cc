@@ -418,5 +418,73 @@ TEST_F(Destruction, Bug_G7_ServesClientsDuringCleanupOfManyEmptyDomains) {
   EXPECT_EQ(is_introduced(4 + kDomains), "F");
 }
 
+class Zombies : public Destruction {
+ protected:
+  static constexpr std::int64_t kGraceUs = daemon::ZombieTracker::kGraceUs;
+  using List = std::vector<std::pair<DomId, std::int64_t>>;
+
+  List zombies() {
+    List list;
+    for (const auto found = server().zombies().find().value(); const daemon::Zombie& zombie : found)
+      list.emplace_back(zombie.domid, zombie.since_us);
+    return list;
+  }
+  /// Destroys a domain whose memory stays mapped.
+  void leave_dying(DomId domid) {
+    hypervisor.domain_table.at(domid).dying = true;
+    scan();
+  }
+  std::int64_t& now_us = core->clock.now_us;
+};
+
+TEST_F(Zombies, DomainsThatXenKeepsAfterTheGracePeriodAreListedOldestFirst) {
+  const std::int64_t start_us = now_us;
+  for (DomId domid = 5; domid <= 8; ++domid) (void)guest(domid);
+  hypervisor.domain_table[9] = {.domid = 9, .dying = true};  // released by an earlier daemon
+  now_us += 10;
+  ASSERT_EQ(release(7), "OK");
+  now_us += 10;
+  leave_dying(5);
+  destroy_domain(6);
+  now_us += kGraceUs - 1;
+  EXPECT_EQ(zombies(), (List{{9, start_us}, {7, start_us + 10}}));
+  now_us += 1;
+  hypervisor.domain_table.erase(9);
+  EXPECT_EQ(zombies(), (List{{7, start_us + 10}, {5, start_us + 20}}));
+}
+
+TEST_F(Zombies, DomidThatIsInUseAgainIsNotListed) {
+  for (DomId domid = 5; domid <= 8; ++domid) (void)guest(domid);
+  leave_dying(5);
+  hypervisor.create_domain(5, 1);  // with the same handle
+  for (DomId domid = 6; domid <= 8; ++domid) ASSERT_EQ(release(domid), "OK");
+  hypervisor.create_domain(6, 2);
+  ASSERT_EQ(introduce(7), "OK");
+  ASSERT_EQ(put("/a", {"n0", "r8"}), "OK");  // makes it known, but does not hide it
+  now_us += kGraceUs;
+  EXPECT_EQ(zombies(), (List{{8, now_us - kGraceUs}}));
+}
+
+TEST_F(Zombies, GracePeriodRestartsIfTheClockIsSetBack) {
+  now_us += 100 * kGraceUs;
+  (void)guest(5);
+  leave_dying(5);
+  now_us = kGraceUs;
+  EXPECT_THAT(zombies(), IsEmpty());
+  now_us += kGraceUs;
+  EXPECT_EQ(zombies(), (List{{5, kGraceUs}}));
+}
+
+TEST_F(Zombies, EmptyListIsAnErrorIfXenCannotListDyingDomains) {
+  hypervisor.can_list_dying = false;
+  EXPECT_EQ(server().zombies().find().error(), ENOSYS);
+  (void)guest(5);
+  leave_dying(5);
+  now_us += kGraceUs;
+  EXPECT_EQ(zombies().size(), 1U);
+  hypervisor.query_errno = EPERM;
+  EXPECT_EQ(server().zombies().find().error(), EPERM);
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -23,6 +23,7 @@ class FakeHypervisor final : public daemon::Hypervisor {
   int query_errno = 0;  // if non-zero, domain queries fail with this errno
   int query_count = 0;  // number of calls to domain()
 
+  bool can_list_dying = true;
   std::function<bool(DomId)> is_mapped = [](DomId) { return false; };
 
   // Creates a domain whose handle starts with `handle_byte`. As in Xen, a domid is not reused while
@@ -79,6 +80,15 @@ class FakeHypervisor final : public daemon::Hypervisor {
     std::erase_if(
         found, [&](const auto& info) { return !std::ranges::binary_search(domids, info.domid); });
     return found;
+  }
+
+  daemon::HypervisorResult<std::vector<DomId>> dying_domains() override {
+    if (!can_list_dying) return tl::unexpected(ENOSYS);
+    std::vector<DomId> domids;
+    for (const auto& info : list()) {
+      if (info.dying) domids.push_back(info.domid);
+    }
+    return domids;
   }
 
  private:

@@ -373,5 +373,71 @@ TEST_F(Introduce, Bug_DomidAnyGrantsNothingWithoutTheFeature) {
   EXPECT_EQ(read(reader, "/a"), "EACCES");
 }
 
+TEST_F(Introduce, B14_PortAndFrameAreRecordedOverTheirWholeRange) {
+  hypervisor.create_domain(5, 1);
+  for (const char* port : {"0", "4294967296"})
+    EXPECT_EQ(call(*dom0, wire::kIntroduce, {"5", "1", port}), "EINVAL") << port;
+  for (const std::uint32_t port : {0xFFFF'FFFFU, 1U}) {
+    ASSERT_EQ(
+        call(*dom0, wire::kIntroduce, {"5", std::to_string(port + 7ULL), std::to_string(port)}),
+        "OK");
+    const daemon::Domain& domain = *core->domains.find(5);
+    EXPECT_EQ(std::pair(domain.gfn, domain.remote_port), std::pair(port + std::uint64_t{7}, port));
+  }
+}
+
+TEST_F(Introduce, I9_ConfiguredQuotaReachesRunningGuestsWithoutAnOverride) {
+  const daemon::Account& plain = *guest(5).account;
+  const daemon::Account& overridden = *guest(6).account;
+  ASSERT_EQ(call(*dom0, wire::kSetQuota, {"6", "nodes", "7"}), "OK");
+  std::optional<bool> is_configured;
+  journal.on_append = [&](const store::Record& record) {
+    is_configured =
+        std::get<store::QuotaSet>(std::get<store::StateRecord>(record).change).configured;
+  };
+  ASSERT_TRUE(server().quotas().configure_quota(config::Quota::kNodes, 9));
+  EXPECT_EQ(is_configured, true);
+  EXPECT_EQ(plain.limit(config::Quota::kNodes), 9U);
+  EXPECT_EQ(overridden.limit(config::Quota::kNodes), 7U);
+  EXPECT_EQ(call(*dom0, wire::kGetQuota, {"nodes"}), "9");
+}
+
+class IntroduceWithQuorum : public LifecycleTest {
+ protected:
+  IntroduceWithQuorum() : LifecycleTest(FakeJournal::Mode::kDeferred) {}
+};
+
+TEST_F(IntroduceWithQuorum, EveryReplyThatDependsOnDomainsOrQuotasWaitsForEarlierRecords) {
+  for (DomId domid = 5; domid <= 7; ++domid) hypervisor.create_domain(domid, 1);
+  daemon::Connection& writer = socket();
+  const std::vector<std::tuple<std::uint32_t, std::string, std::string>> cases{
+      {wire::kGetFeature, zstrings({"5"}), "15"},
+      {wire::kSetFeature, zstrings({"5", "3"}), "OK"},
+      {wire::kSetFeature, zstrings({"5", "16"}), "EINVAL"},
+      {wire::kSetFeature, zstrings({"9", "3"}), "ENOENT"},
+      {wire::kIntroduce, zstrings({"5", "1", "1"}), "OK"},
+      {wire::kIntroduce, zstrings({"6", "1", "1"}), "OK"},
+      {wire::kIntroduce, zstrings({"9", "1", "1"}), "EINVAL"},
+      {wire::kSetFeature, zstrings({"5", "3"}), "EBUSY"},
+      {wire::kIsDomainIntroduced, zstrings({"5"}), "T"},
+      {wire::kSetTarget, zstrings({"5", "6"}), "OK"},
+      {wire::kResume, zstrings({"5"}), "OK"},
+      {wire::kSetQuota, zstrings({"7", "nodes", "8"}), "OK"},
+      {wire::kSetQuota, zstrings({"9", "nodes", "8"}), "ENOENT"},
+      {wire::kGetQuota, zstrings({"7", "nodes"}), "8"},
+      {wire::kControl, zstrings({"quota", "set", "nodes", "9"}), "OK"},
+      {wire::kRelease, zstrings({"5"}), "OK"},
+      {wire::kResetWatches, "", "OK"},
+      {wire::kTransactionStart, zstrings({""}), "1"}};
+  for (const auto& [type, payload, reply] : cases) {
+    ASSERT_EQ(write(writer, "/a", ""), "no reply");
+    EXPECT_EQ(call(*dom0, type, std::string_view(payload)), "no reply") << type;
+    make_durable();
+    EXPECT_EQ(take_output(*dom0), Texts{reply}) << type;
+  }
+  ASSERT_EQ(write(writer, "/a", ""), "no reply");
+  EXPECT_EQ(call(*dom0, wire::kControl, {"check"}), "OK") << "diagnostics work without a quorum";
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -350,5 +350,127 @@ TEST_F(AccountsTest, Bug_ReopenedAccountHasFullCredits) {
   EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("soft-memory")));
 }
 
+TEST_F(AccountsTest, E13_RestoredCreditsRefillLikeTheOriginalOnes) {
+  constexpr std::int64_t kWrapUs = (std::int64_t{1} << 32) * 1000;
+  DomId domid = 10;
+  for (const std::int64_t start_us : {std::int64_t{7'000'000}, kWrapUs - 123'000}) {
+    for (Seq charges = 0; charges <= 12; ++charges) {
+      for (const std::int64_t downtime_us : {0, 999, 49'999, 50'000, 260'001, 600'000}) {
+        const auto before = accounts.open({domid++, 1}, limits);
+        const auto after = accounts.open({domid++, 1}, limits);
+        clock.now_us = start_us;
+        for (Seq seq = 1; seq <= charges; ++seq) before->charge_credit(clock.now_us, seq);
+        ASSERT_EQ(before->credits(),
+                  std::max(5 - static_cast<std::int64_t>(charges), std::int64_t{-5}));
+        const std::uint32_t saved = before->credits_full_ms();
+        clock.now_us += downtime_us;
+        after->restore_credits(saved, clock.now_us);
+        for (int step = 0; step < 22; ++step, clock.now_us += 25'000) {
+          accounts.advance(0);
+          ASSERT_EQ(after->credits(), before->credits()) << charges << ' ' << downtime_us;
+          ASSERT_EQ(after->credits_full_ms(), before->credits_full_ms());
+        }
+        for (const auto& account : {before, after}) accounts.close(account->owner());
+      }
+    }
+  }
+}
+
+TEST_F(AccountsTest, E13_RestoredDeficitThrottlesUnlessItIsImplausible) {
+  guest->restore_credits(1000 + 551, clock.now_us);
+  EXPECT_EQ(guest->credits(), Account::kMaxCredits);
+  guest->restore_credits(1000 + 550, clock.now_us);
+  EXPECT_EQ(guest->credits(), -Account::kMaxCredits);
+  EXPECT_THAT(throttle_changes(), ElementsAre("throttle 5"));
+}
+
+TEST_F(AccountsTest, E13_WakesWhenTheFirstThrottledGuestHasACredit) {
+  const auto other = accounts.open({6, 1}, limits);
+  for (Seq seq = 1; seq <= 8; ++seq) guest->charge_credit(clock.now_us, seq);
+  EXPECT_EQ(accounts.next_deadline_us(), clock.now_us + 4 * Account::kCreditIntervalUs);
+  for (Seq seq = 1; seq <= 6; ++seq) other->charge_credit(clock.now_us, seq);
+  EXPECT_EQ(accounts.next_deadline_us(), clock.now_us + 2 * Account::kCreditIntervalUs);
+  EXPECT_THAT(observer.warnings,
+              ElementsAre(HasSubstr("throttling domain 5"), HasSubstr("throttling domain 6")));
+  accounts.close({6, 1});
+  EXPECT_EQ(accounts.next_deadline_us(), clock.now_us + 4 * Account::kCreditIntervalUs);
+}
+
+TEST_F(AccountsTest, G4_EachLimitOnJournalSpaceIsExact) {
+  using Space = Accounts::Space;
+  EXPECT_EQ(accounts.check_space(*guest, 625'000, 125'000), Space::kFits);
+  EXPECT_EQ(accounts.check_space(*guest, 625'000, 125'001), Space::kLater);
+  EXPECT_EQ(accounts.check_space(*guest, 625'001, 0), Space::kNever);
+  EXPECT_TRUE(accounts.has_spare_space(nullptr, 5'000, 870'000));
+  EXPECT_FALSE(accounts.has_spare_space(nullptr, 5'001, 870'000));
+
+  guest->record_write(1000, 0);
+  accounts.advance(600'000);
+  ASSERT_EQ(accounts.journal_share(), 25'000U);
+  guest->record_write(5'000, 600'000);
+  EXPECT_EQ(accounts.check_space(*guest, 20'000, 600'000), Space::kFits);
+  EXPECT_EQ(accounts.check_space(*guest, 20'001, 600'000), Space::kLater);
+
+  accounts.advance(0);
+  accounts.advance(700'000);
+  ASSERT_EQ(accounts.journal_share(), 0U);
+  constexpr std::uint64_t kLargestRequest = 2 * protocol::kMaxPayload + 200;
+  EXPECT_EQ(accounts.check_space(*guest, kLargestRequest, 700'000), Space::kFits);
+  EXPECT_EQ(accounts.check_space(*guest, kLargestRequest + 1, 700'000), Space::kLater);
+}
+
+TEST_F(AccountsTest, LightWriterWritesAtMostHalfTheAverageOfTheConnectedGuests) {
+  accounts.open({6, 1}, limits)->record_write(300, 0);
+  (void)accounts.open({6, 1}, limits);
+  (void)accounts.open({7, 1}, limits);
+  for (int i = 0; i < 2; ++i) accounts.close({7, 1});
+  EXPECT_EQ(accounts.find({7, 1}), nullptr);
+  guest->record_write(100, 0);
+  EXPECT_TRUE(accounts.is_light_writer(*guest));
+  guest->record_write(1, 0);
+  EXPECT_FALSE(accounts.is_light_writer(*guest));
+}
+
+TEST_F(AccountsTest, ThrottledGuestResumesOnceItsWritesAreNoLongerRecent) {
+  const auto other = accounts.open({6, 1}, limits);
+  guest->record_write(1000, 700'000);
+  EXPECT_THAT(throttle_changes(), ElementsAre("throttle 5"));
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("until journal space is freed")));
+  clock.now_us += 20'000'000;
+  accounts.advance(700'000);
+  EXPECT_THAT(throttle_changes(), ElementsAre("resume 5"));
+}
+
+TEST_F(AccountsTest, NewLimitsApplyToThrottlingImmediately) {
+  const RequestInFlight request(guest);
+  set_limit(Quota::kOutstanding, 1);
+  EXPECT_THAT(throttle_changes(), ElementsAre("throttle 5"));
+  set_limit(Quota::kOutstanding, 2);
+  EXPECT_THAT(throttle_changes(), ElementsAre("resume 5"));
+  EXPECT_EQ(guest->usage(Quota::kOutstanding).exceeded, 1U);
+}
+
+TEST_F(AccountsTest, G3_HistoryBacklogIsLimitedTo32MiBAndShrinksAsTheHistoryAdvances) {
+  constexpr std::uint64_t kMiB = 1U << 20;
+  accounts.set_journal_budget(256 * kMiB);
+  const auto is_lagging = [&] {
+    accounts.advance(0);
+    return accounts.journal_space_low();
+  };
+  accounts.trim_history_backlog(0);
+  for (Seq seq = 1; seq <= 1024; ++seq) accounts.add_history_backlog(seq, 32 * 1024);
+  EXPECT_FALSE(is_lagging());
+  accounts.add_history_backlog(1025, 1);
+  EXPECT_TRUE(is_lagging());
+  accounts.trim_history_backlog(1);
+  EXPECT_TRUE(is_lagging()) << "records are tracked in batches";
+  accounts.trim_history_backlog(4);
+  accounts.add_history_backlog(1026, 96 * 1024);
+  EXPECT_FALSE(is_lagging());
+  accounts.trim_history_backlog(1026);
+  accounts.add_history_backlog(1027, 32 * kMiB);
+  EXPECT_FALSE(is_lagging());
+}
+
 }  // namespace
 }  // namespace vxs::test

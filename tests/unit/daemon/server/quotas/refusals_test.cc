@@ -302,5 +302,93 @@ TEST_F(Refusals, OverlongPathThatIsTruncatedAtASlashIsStillRecorded) {
   EXPECT_THAT(take_refusals(), ElementsAre("5 READ " + directory + " EINVAL path-max=2048 1"));
 }
 
+TEST_F(Refusals, DroppedEventsAreRecordedAsAHitOfTheMemoryQuota) {
+  set_quota(5, "memory", 12345);
+  const Texts expected{"5 WATCH_EVENT  ENOMEM memory=12345 1"};
+  daemon::RefusalRecorder& recorder = server.refusals();
+  for (const auto flush : {&daemon::RefusalRecorder::tick, &daemon::RefusalRecorder::flush,
+                           &daemon::RefusalRecorder::flush_for_query}) {
+    guest.account->record_dropped_events();
+    (recorder.*flush)();
+    EXPECT_EQ(take_refusals(), expected);
+    advance(5 * kHour);
+  }
+  guest.account->record_dropped_events();
+  server.force_record_state(store::DomainRemoved{.domid = 5});
+  EXPECT_EQ(take_refusals(), expected);
+}
+
+TEST_F(Refusals, CountIsRecordedAtExitAndBeforeItsDomainIsRemoved) {
+  auto& other = make_guest(6);
+  const auto refuse = [&](int count) {
+    for (int i = 0; i < count; ++i) {
+      for (auto* client : {&guest, &other}) ASSERT_EQ(write(*client, "/a", ""), "EACCES");
+    }
+    (void)take_refusals();
+  };
+  refuse(10);
+  server.refusals().flush();
+  EXPECT_THAT(take_refusals(), ElementsAre("5 OMITTED /a unknown 6", "6 OMITTED /a unknown 6"));
+  refuse(2);
+  server.force_record_state(store::DomainRemoved{.domid = 5});
+  EXPECT_THAT(take_refusals(), ElementsAre("5 OMITTED /a unknown 2"));
+}
+
+TEST_F(Refusals, QueriesRecordCountsInABurstAndThenFourTimesAnHour) {
+  const auto recorded_by_queries = [&] {
+    std::size_t count = 0;
+    for (int i = 0; i < 20; ++i) {
+      EXPECT_EQ(write(guest, "/a", ""), "EACCES");
+      (void)take_refusals();
+      for (int query = 0; query < 2; ++query) server.refusals().flush_for_query();
+      count += take_refusals().size();
+    }
+    return count;
+  };
+  EXPECT_EQ(recorded_by_queries(), 8U);
+  clock.now_us += kHour / 4 - 1;
+  EXPECT_EQ(recorded_by_queries(), 0U);
+  clock.now_us += 1;
+  EXPECT_EQ(recorded_by_queries(), 1U);
+}
+
+TEST_F(Refusals, EachProgramOfEachHostHasItsOwnLimitAndAToolCountsForItsCaller) {
+  std::string author;
+  journal.on_append = [&](const store::Record& record) {
+    const store::Origin& by = std::get<store::StateRecord>(record).watcher;
+    author = fmt::format("{}/{} {}@{} {}", by.pid, by.uid, by.command, by.host, by.started_by);
+  };
+  const auto records_of = [&](const char* command, const char* host, const char* caller) {
+    auto& client = connect();
+    client.set_process(12, command);
+    client.set_forwarded(host, 34);
+    client.set_started_by_lookup([caller] { return std::string("pid=1 command=") + caller; });
+    for (int i = 0; i < 4; ++i) EXPECT_EQ(read(client, "/a.b"), "EINVAL");
+    advance(2 * kSecond);
+    return take_refusals().size();
+  };
+  EXPECT_EQ(records_of("xl", "a", "sh"), 4U);
+  EXPECT_EQ(author, "12/34 xl@a pid=1 command=sh") << "the omission names its client too";
+  EXPECT_EQ(records_of("xl", "a", "cron"), 0U);
+  EXPECT_EQ(records_of("xl", "b", "sh"), 4U);
+  EXPECT_EQ(records_of("xenstore-read", "a", "vif"), 4U);
+  EXPECT_EQ(records_of("xenstore-list", "a", "vif"), 0U);
+  EXPECT_EQ(records_of("xenstore-read", "a", "block"), 4U);
+  for (std::size_t i = 4; i <= daemon::RefusalRecorder::kMaxPrograms; ++i)
+    ASSERT_EQ(records_of(std::to_string(i).c_str(), "a", "sh"), 4U) << i;
+  EXPECT_EQ(records_of("another", "a", "sh"), 0U) << "further programs share one limit";
+  for (int i = 0; i < 2; ++i) advance(2 * kHour);
+  (void)take_refusals();
+  for (const char* command : {"new", "newer"}) EXPECT_EQ(records_of(command, "a", "sh"), 4U);
+}
+
+TEST_F(Refusals, PermissionAndQuotaErrorsOfGuestsCountAsRefusedRequests) {
+  set_quota(5, "nodes", 1);
+  EXPECT_EQ(write(guest, "/a", ""), "EACCES");
+  EXPECT_EQ(write(guest, "a", ""), "ENOSPC");
+  EXPECT_EQ(call(connect(7), wire::kRm, zstrings({"/local"})), "EACCES") << "has no account";
+  EXPECT_EQ(server.counters().refusals, 2U);
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -130,5 +130,34 @@ TEST_F(LargeCommit, D1_D2_D8_PlanAgreesWithExactMatching) {
   }
 }
 
+TEST_F(LargeCommit, G7_BudgetGoesToDom0AndTheAuthorBeforeCheaperGuests) {
+  auto& cheap = with_watches(make_guest(6), 1);
+  auto& costly = with_watches(make_guest(2), 2);
+  with_watches(guest, 4);
+  with_watches(dom0, 3);
+  auto& single = make_guest(7);
+  ASSERT_EQ(watch(single, "/shared/a", "t"), "OK");
+  const std::vector<transactions::FiredPath> fired{{.path = "/shared/a", .old_perms = {}},
+                                                   {.path = "/shared/b", .old_perms = {}}};
+  // As the budget grows, each watcher stops being coalesced.
+  std::vector<std::set<DomId>> coalesced;
+  for (std::size_t bytes = 0; bytes < 2000; ++bytes) {
+    std::set<DomId> domids;
+    for (const auto& [watcher, result] :
+         server.watches().fire_within({.bytes = bytes, .author = guest.id()}, fired, head.tree(),
+                                      head.tree(), [](auto&&...) {})) {
+      domids.insert(watcher->caller().domid);
+      EXPECT_EQ(result.events, 2 * domains.session(watcher->id()).watches.size());
+      EXPECT_EQ(result.max_per_watch, 2U);
+    }
+    if (coalesced.empty() || coalesced.back() != domids) coalesced.push_back(domids);
+  }
+  const DomId one = cheap.caller().domid, two = costly.caller().domid;
+  EXPECT_EQ(
+      coalesced,
+      (std::vector<std::set<DomId>>{
+          {0, 5, one, two}, {0, 5, two}, {5, one, two}, {5, two}, {5}, {one, two}, {two}, {}}));
+}
+
 }  // namespace
 }  // namespace vxs::test
