@@ -4,6 +4,7 @@
 
 #include <gtest/gtest.h>
 
+#include <cctype>
 #include <string>
 #include <utility>
 #include <vector>
@@ -83,9 +84,97 @@ TEST(Credentials, MasksOnlyCredentials) {
   }
 }
 
-TEST(Credentials, Base64PaddingIsNotAnOption) {
-  const auto [plain, masked] = plain_and_masked("nbd:user:`Z=`@host");
-  EXPECT_EQ(mask_credentials(plain), masked);
+void expect_masks(std::initializer_list<std::string> marked_values) {
+  for (const std::string& marked : marked_values) {
+    const auto [plain, masked] = plain_and_masked(marked);
+    EXPECT_EQ(mask_credentials(plain).value_or(plain), masked);
+  }
+}
+
+TEST(Credentials, NameDecidesWhetherAValueIsACredential) {
+  for (const std::string part :
+       {"password", "passwd", "passphrase", "secret", "apikey", "accesskey", "authkey"})
+    expect_masks({"x" + part + "x=`Z`", part + "_FILE=a"});
+  for (const std::string word : {"key", "pass", "pwd", "psk", "cookie", "sig", "signature"})
+    expect_masks({word + "=`Z`", "a.b_" + word + "=`Z`", "x" + word + "=a", word + "_=a"});
+  for (char c = '!'; c <= '~'; ++c) {
+    if (c == '`') continue;
+    const bool joins_words = std::isalnum(static_cast<unsigned char>(c)) != 0;
+    expect_masks({std::string("a") + c + (joins_words ? "key=a" : "key=`Z`")});
+    const bool continues_name = joins_words || c == '_' || c == '-' || c == '.';
+    if (c != '=') expect_masks({std::string("secret") + c + (continues_name ? "=`Z`" : "=a")});
+  }
+  expect_masks({"APIKEY=`Z`", "data=a", "secret data=`Z` id=a", R"(\nkey=`Z`)", R"(\nmonkey=a)",
+                "key=on a", "key=off,a", "key=`onZ`", "key=`Z`", "a key key=`Z`"});
+}
+
+TEST(Credentials, SeparatorBeforeTheNameDecidesWhereAnOptionEnds) {
+  expect_masks({"a,key=`Z;a=Z&a=Z a=Z:a=Z`,b", "a;key=`Z,a=Z&a=Z`;b", "a?key=`Z,a=Z;a=Z`&b",
+                "a&key=`Z,a=Z;a=Z`&b", "a:key=`Z,a=Z`:b", "a:key=`Z` b", "a:key=`Z`\"b",
+                "a,key=`Z,,`,b", "a;key=`Z,,`;b", R"(a,key=`Z\,Z`,b)", R"(a,key=`Z\\,Z`,b)",
+                "a,key=`'Z,Z'Z`,b", "a,key=`''`,b", R"(a,key=`\"Z,Z\"`,b)", "a,key=`'Z,Z\",Z`",
+                "a,key=`Z`,key=`Z`"});
+  // Without such a separator, only another option ends the value.
+  for (const std::string separator : {":", ",", ";", "&", " "}) {
+    const std::string start = "key=`Z" + separator;
+    expect_masks({"key=`Z`" + separator + "a=b", start + "Z`", start + "=Z`", start + "Z==`",
+                  start + "Z=@Z`"});
+  }
+  expect_masks({"nbd:user:`Z=`@host", "key=`Z/a=Z`", "a:pass=`Z:Z`"});
+}
+
+TEST(Credentials, JsonValueEndsAtTheMatchingQuote) {
+  expect_masks({R"("key":"`Z`","pass":"`Z'Z`")", "'key'\t:\n'`Z`'", R"("key":"")", R"("key":"`Z`)",
+                R"("key":1,"a":"b")", R"("key","a":"b")", R"(key :"a")", R"("key":"`Z\"`")",
+                R"(\"key\":\"`Z"Z`\")", R"("key":"`\"`","a":"b")"});
+}
+
+TEST(Credentials, SyntaxBeforeAColonDecidesWhetherAPasswordFollows) {
+  expect_masks({// Paths, disks and lists.
+                "/a:b@c", "/a@b:c@d", "/a+b:c@d", "/a/b:c@d", "a/u:`Z`@h", "/a,u:`Z`@h",
+                "/a u:`Z`@h", "nbd:h:/a@b", "rbd:a:id=b@c", "nbd:h:22/a@b", "rbd:a/b:c@d",
+                "nbd:u:`Z`@h", "xnbd:`Z`@h", "raw:a\"u:`/Z`@h", "raw:a;u:/a@b", "raw:a u:`/Z`@h",
+                "a=u:b,c=d@e", "{u:b,'c@d", R"({u:b,\"c@d)", "a=u:`Z,Z`@h", "a=u:`Z;a=Z`@h",
+                "a=1 u:`Z,a=Z`@h", "a=s://u:`Z`@h,b=c@d", "a=u:b c@d",
+                // The separator itself.
+                "a :b@c", "a=:b@c", "a':b@c", R"(a\:b@c)", ":b@c", "u:@h", "a:b c@d", "[a:b]@c",
+                "[u:`Z`@h", "[::1]u:`Z`@h",
+                // URLs.
+                "s://u:`1/Z`@h", "s://h:22/a@b", "s://h:65535?a@b", "s://h:22 a@b",
+                "s://u%`22/Z`@h", "s://u:`22:Z`@h", "s://h?a:b c@d", "s://h/a:b@c", "s://nbd:`Z`@h",
+                "s:///a:b@c", "git+https://`Z`@h", "http//a@b", "http://h?a@b", "http://h a@b",
+                "http://[::1]/a@b", "http://`u:Z Z`@h", "http://`Z%Z Z`@h", "http://@h", "http://h",
+                // The end of the password.
+                "u:`Z`@h?a=b@c", "u:`Z@Z?Z`@h", "u:`Z@`@h", "u:`Z`@h a@b", "u:`Z`@h u:`Z`@h",
+                "u:`Z`@ u:`Z`@"});
+}
+
+TEST(Credentials, OnlyAWellFormedPciAddressIsNotAPassword) {
+  for (char c = '!'; c <= '~'; ++c) {
+    if (c == '`' || c == '@') continue;
+    const auto expect_address = [c](const std::string& before, const std::string& after,
+                                    bool is_valid) {
+      const std::string rest = before + c + after;
+      EXPECT_EQ(!mask_credentials("u:" + rest + "@7"), is_valid) << rest;
+    };
+    const bool is_hex = std::isxdigit(static_cast<unsigned char>(c)) != 0;
+    expect_address("", "0.1", is_hex);
+    expect_address("0", ".1", is_hex);
+    expect_address("00", "1", c == '.');
+    expect_address("00.", "", (c >= '0' && c <= '7') || c == '*');
+    expect_address("00.1", "", c == ',');
+    expect_address("00", "00.1", c == ':');
+    expect_address("0", ":00.1", is_hex);
+  }
+}
+
+TEST(Credentials, TruncationMasksOnlyWhatMayBeTheStartOfAPassword) {
+  for (const char* marked :
+       {"\"u:`Z`\"…", "\"u:`Z@Z`\"…", "\"u:`Z`@h a\"…", "\"a:b c\"…", "\"u:\"…", "\"a:b\"→\"c\"",
+        "\"u:`Z`@h\"→\"key=`Z`\"", "\"http://`Z`\"…", "→…"}) {
+    const auto [plain, masked] = plain_and_masked(marked);
+    EXPECT_EQ(mask_displayed_credentials(plain), masked);
+  }
 }
 
 TEST(Credentials, PasswordsMayContainAnyPunctuation) {

@@ -49,5 +49,10 @@ TEST(ErrorCode, B0_4_OtherErrnosBecomeEinval) {
   }
 }
 
+TEST(ErrorCode, B0_4_OtherValuesAreNamedEinval) {
+  for (std::size_t value = std::size(kAllErrors); value <= 0xFF; ++value)
+    EXPECT_EQ(error_name(static_cast<ErrorCode>(value)), "EINVAL") << value;
+}
+
 }  // namespace
 }  // namespace vxs::protocol

@@ -4,7 +4,10 @@
 
 #include <gtest/gtest.h>
 
+#include <cctype>
+#include <span>
 #include <string>
+#include <vector>
 
 namespace vxs::protocol {
 namespace {
@@ -65,6 +68,59 @@ TEST(PathGlob, SubtreeMatchesIfThePathOrADescendantCan) {
   EXPECT_TRUE(path_glob_matches_subtree("/vm/**/secret", "/vm/1/other"));
   EXPECT_FALSE(path_glob_matches_subtree("/", "/a"));
   EXPECT_FALSE(path_glob_matches_subtree("/**", "@releaseDomain"));
+}
+
+TEST(PathGlob, AcceptsExactlyTheCharactersOfPathsAndTheStar) {
+  for (int c = 0; c < 256; ++c) {
+    const char byte = static_cast<char>(c);
+    const bool is_valid = (c < 128 && std::isalnum(c) != 0) ||
+                          std::string_view("-_@*").find(byte) != std::string_view::npos;
+    EXPECT_EQ(is_path_glob(std::string("/a") + byte), is_valid) << c;
+  }
+}
+
+using GlobNames = std::span<const std::string_view>;
+
+bool glob_name_matches(std::string_view glob, std::string_view name) {
+  if (glob.empty()) return name.empty();
+  if (glob[0] == '*' && glob_name_matches(glob.substr(1), name)) return true;
+  return !name.empty() && (glob[0] == '*' || glob[0] == name[0]) &&
+         glob_name_matches(glob.substr(glob[0] == '*' ? 0 : 1), name.substr(1));
+}
+
+// The definition of a match. With `is_subtree`, the path may be extended.
+bool glob_names_match(GlobNames glob, GlobNames path, bool is_subtree) {
+  if (path.empty() && (glob.empty() || is_subtree)) return true;
+  if (glob.empty()) return false;
+  const bool is_globstar = glob[0] == "**";
+  if (is_globstar && glob_names_match(glob.subspan(1), path, is_subtree)) return true;
+  return !path.empty() && glob_name_matches(glob[0], path[0]) &&
+         glob_names_match(glob.subspan(is_globstar ? 0 : 1), path.subspan(1), is_subtree);
+}
+
+TEST(PathGlob, AgreesWithTheRecursiveDefinitionOnAllShortPaths) {
+  using Path = std::pair<std::string, std::vector<std::string_view>>;
+  const auto all_paths = [](std::initializer_list<std::string_view> names) {
+    std::vector<Path> paths{{"/", {}}};
+    for (std::size_t i = 0; paths[i].second.size() < 3; ++i) {
+      for (const std::string_view name : names) {
+        Path child = paths[i];
+        child.first.append(i == 0 ? "" : "/").append(name);
+        child.second.push_back(name);
+        paths.push_back(std::move(child));
+      }
+    }
+    return paths;
+  };
+  const std::vector<Path> paths = all_paths({"a", "b", "aab", "abab"});
+  for (const auto& [glob, patterns] : all_paths({"a", "*", "**", "*ab", "a*", "a*b*b"})) {
+    for (const auto& [path, names] : paths) {
+      ASSERT_EQ(path_glob_matches(glob, path), glob_names_match(patterns, names, false))
+          << glob << ' ' << path;
+      ASSERT_EQ(path_glob_matches_subtree(glob, path), glob_names_match(patterns, names, true))
+          << glob << ' ' << path;
+    }
+  }
 }
 
 }  // namespace

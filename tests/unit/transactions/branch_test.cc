@@ -364,6 +364,27 @@ TEST_F(BranchTest, Conflict_MissingSpecialNodeNeverConflicts) {
 }
 
 // A node's generation is no substitute, because a write of the same value advances it too.
+TEST_F(BranchTest, RecentChangesAreBoundedForRequestsAndTransactions) {
+  const Branch open(1, head_, Caller{});
+  std::vector<std::string> paths;
+  std::vector<store::Change> changes;
+  for (std::size_t i = 0; i < RecentChanges::kCapacity; ++i)
+    paths.push_back("/" + std::to_string(i));
+  for (const std::string& path : paths)
+    changes.push_back(
+        {.kind = store::ChangeKind::kCreate, .path = path, .value = {}, .perms = perms()});
+  const auto expect_oldest_complete_start = [&](Seq start) {
+    EXPECT_EQ(head_.changes_since(0).size(), RecentChanges::kCapacity);
+    EXPECT_TRUE(head_.changes_since(start).is_complete());
+    EXPECT_FALSE(head_.changes_since(start - 1).is_complete());
+  };
+  run_outside(OperationKind::kWrite, "/first");
+  ASSERT_TRUE(head_.commit(changes, ++seq_, 0));
+  expect_oldest_complete_start(1);
+  run_outside(OperationKind::kWrite, "/last");
+  expect_oldest_complete_start(2);
+}
+
 TEST_F(BranchTest, Conflict_EvictedCauseIsReportedAsUnknown) {
   const std::vector<std::pair<std::string, OperationKind>> changes{
       {"/written/leaf", OperationKind::kWrite},
