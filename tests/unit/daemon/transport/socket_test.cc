@@ -416,8 +416,9 @@ TEST_F(Sockets, RequestThatCannotBeStoredIsReadOnceMemoryIsAvailable) {
   ASSERT_GE(::dup2(null.get(), area), 0);
   EXPECT_EQ(ask(client, wire::kWrite, zstrings({"/a"}) + large_value), "no reply");
   EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("out of memory; retrying every 100 ms")));
-  // The retry timer may fire during one of the checks.
-  EXPECT_TRUE(support::eventually([&] { return loop_sleeps(); }));
+  int sleeps = 0;
+  for (int i = 0; i < 20; ++i) sleeps += loop_sleeps() ? 1 : 0;
+  EXPECT_GE(sleeps, 3) << "only the retries may wake the loop";
   ASSERT_GE(::dup2(saved.get(), area), 0);
   EXPECT_TRUE(support::eventually([&] { return receive_during(1, client) == Texts{"OK"}; }));
 }

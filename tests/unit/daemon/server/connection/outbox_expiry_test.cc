@@ -240,5 +240,19 @@ TEST_F(OutboxQuota, EveryEventIsCountedAsSentMergedCoalescedDroppedOrUnread) {
             std::tuple(1, 1, 4, 3));
 }
 
+TEST_F(OutboxQuota, D14_NewEventsMergeOnlyIntoTheLast64KiBOfAnInheritedQueue) {
+  daemon::SessionStream& output = new_output();
+  daemon::Outbox earlier, inherited;
+  earlier.attach(output, 0, 0);
+  const auto path = [](int i) { return fmt::format("/{:n<1004}", i); };  // events of 1 KiB
+  for (int i = 0; i < 70; ++i) ASSERT_TRUE(earlier.append_event(path(i), "t", {}));
+  inherited.charge_to(other);
+  inherited.attach(output, 0, 0);
+  EXPECT_EQ(other->usage(Quota::kMemory).used, 70U * 1024);
+  for (int i = 0; i < 70; ++i)
+    EXPECT_EQ(inherited.merge_event(path(i), "t", {}) != daemon::Outbox::MergeResult::kNo, i >= 6)
+        << i;
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -4,7 +4,9 @@
 
 #include "daemon/server/connection/outbox.hh"
 
+#include <fcntl.h>
 #include <gtest/gtest.h>
+#include <unistd.h>
 
 #include <cstring>
 #include <string>
@@ -186,6 +188,34 @@ TEST(Outbox, InheritsOnlyUnsentEventsAndNeverMergesSpecialOnes) {
   EXPECT_EQ(outbox.merge_event("@releaseDomain", "t", {.merge = true}), Outbox::MergeResult::kNo);
   EXPECT_EQ(outbox.merge_event("/unsent", "t", {.merge = true}), Outbox::MergeResult::kIdentical);
   EXPECT_EQ(take_payloads(outbox), (Payloads{"reply", "@releaseDomain|t|", "/unsent|t|"}));
+}
+
+// Replacing the memfd with /dev/null makes fallocate() fail.
+TEST(Outbox, QueueIsUnchangedIfThereIsNoMemoryToRewriteIt) {
+  const auto area = SessionArea::create({.slots = 1}).value();
+  SessionSlot& slot = *area->open_slot({}).value();
+  Outbox outbox;
+  outbox.attach(slot.output(), 0, 0);
+  const EventSource guest = 9;
+  const Outbox::EventOptions options{.source = guest, .watch_path_size = 2};
+  for (const char* path : {"/a/1", "/a/2"}) ASSERT_TRUE(outbox.append_event(path, "t", options));
+  const std::string value(4000, 'v');
+  reply(outbox, value, 0, 0);
+  slot.publish({.out_end = outbox.end()});
+  const std::string before(outbox.sendable());
+
+  const Descriptor saved(::dup(area->fd())), null(::open("/dev/null", O_RDWR | O_CLOEXEC));
+  ASSERT_GE(::dup2(null.get(), area->fd()), 0);
+  EXPECT_EQ(outbox.expire(0), 0U);
+  EXPECT_EQ(outbox.coalesce({&guest, 1}).events, 0U);
+  EXPECT_EQ(outbox.merge_event("/a/3", "t", options), Outbox::MergeResult::kNo);
+  EXPECT_TRUE(outbox.sendable() == before);
+  EXPECT_EQ(outbox.event_counts().dropped + outbox.event_counts().coalesced, 0U);
+
+  ASSERT_GE(::dup2(saved.get(), area->fd()), 0);
+  EXPECT_EQ(outbox.coalesce({&guest, 1}).events, 2U);
+  EXPECT_EQ(slot.sendable(), outbox.sendable()) << "the result must survive a crash";
+  EXPECT_EQ(take_payloads(outbox), (Payloads{"/a|t|", value}));
 }
 
 }  // namespace

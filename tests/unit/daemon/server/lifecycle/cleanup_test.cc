@@ -221,5 +221,25 @@ TEST_F(CleanUp, G3_CountsTowardsTheBacklogOfTheHistory) {
   EXPECT_TRUE(server().accounts().journal_space_low());
 }
 
+TEST_F(CleanUp, IsNotRetriedWhileTheJournalIsFailing) {
+  ASSERT_EQ(write(guest(5), "/shared/a", ""), "OK");
+  journal.append_errno = EIO;
+  destroy_domain(5);
+  const auto rejected = server().log().rejected_count();
+  for (int i = 0; i < 3; ++i) (void)server().tick();
+  EXPECT_EQ(server().log().rejected_count(), rejected);
+  EXPECT_TRUE(server().needs_tick());
+  repair_journal();
+  EXPECT_EQ(owned_nodes(), 0U);
+}
+
+TEST_F(CleanUp, F6_ReleaseOfOneBatchRepliesAtOnceEvenIfGuestsHaveFilledTheJournal) {
+  auto& owner = guest(5);
+  for (int i = 0; i < 20; ++i)
+    ASSERT_EQ(write(owner, fmt::format("/shared/{:x<1000}", i), ""), "OK");
+  journal.journal_bytes = kJournalBytes / 4 * 3;
+  EXPECT_EQ(release(5), "OK");
+}
+
 }  // namespace
 }  // namespace vxs::test
