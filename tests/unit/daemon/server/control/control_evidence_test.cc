@@ -300,6 +300,8 @@ TEST_F(ClientCounting, NewCommandReplacesTheLeastActiveOne) {
     counters.open(peer)->requests = i == 50 ? 1 : 2;
   }
   EXPECT_FALSE(counters.commands().contains("50"));
+  EXPECT_EQ(counters.open(peer)->requests, 2U);
+  EXPECT_EQ(counters.commands().size(), RequestCounters::kMaxCommands) << "it was not new again";
 }
 
 TEST(LargestSubtree, DirectoryIsDividedOnlyIfAFewChildrenHoldMostOfItsNodes) {

@@ -353,6 +353,7 @@ TEST_F(EventBlame, FrontendCannotHaveItsBackendDisabled) {
   EXPECT_EQ(
       responsible_for_event(guest, daemon::CrashLedger::kHost, "/local/domain/7/device/vif/0"), 5);
   EXPECT_EQ(responsible_for_event(guest, 7, "/other"), 5);
+  EXPECT_EQ(responsible_for_event(dom0, 7, "/other"), 7);
 }
 
 TEST_F(SlowWatcher, CoalescingKeepsPartlySentAndSpecialEvents) {
