@@ -530,6 +530,10 @@ TEST_F(LeasedSockets, StartWaitsForALeaseThatCoversExactlyTheLocalJournal) {
     EXPECT_THAT(await(), HasSubstr("invalid lease message"));
   }
   replicator.reset();
+  for (const int earlier_error : {EAGAIN, EINTR}) {
+    errno = earlier_error;
+    ASSERT_FALSE(lease->receive());
+  }
   EXPECT_THAT(await(), HasSubstr("lost the connection"));
   EXPECT_FALSE(daemon::Lease::connect(directory.path()));
 }
