@@ -23,6 +23,8 @@
 #define NO_RECHECK 8       /* a reply from etcd is used although the host has changed clusters */
 #define EARLY_RECOVERY 9   /* --accept-loss does not wait for the missing machines */
 #define KEEPS_IMAGE 10     /* a released host reports its saved lock when it returns */
+#define ADOPTS_JOINED 11   /* adoption confirms the joined cluster, as `confirm` did in 0.5.0 */
+#define ADOPTS_OLDER 12    /* adoption takes a host back to the old cluster, as in 0.5.0 */
 #ifndef FLAW
 #define FLAW 0
 #endif
@@ -63,6 +65,7 @@ bool abandoned, new_has_served;
 #define ADMITTED (CONNECTED && HAS(confirmed))
 #define MAY_WORK (ADMITTED && HAS(HOSTS) && (!MINE || awaited == 0 || FLAW == EARLY_RECOVERY))
 #define OBSOLETE (!MINE && moved != 0 && !abandoned)
+#define OLD_QUORUM (2 * COUNT(up & old_voters & ~moved) > COUNT(old_voters))
 #define ROLL (FLAW == EMPTY_LIST -> 0 : (MINE -> (OWN_ETCD -> moved : ETCD) : old_voters))
 
 inline join() {
@@ -93,6 +96,13 @@ end:
        ADD(moved); awaited = (FLAW == NO_WITNESS -> HOSTS : POOL);
        if :: !OWN_ETCD -> join(); ADD(confirmed) :: else fi }
   :: d_step { HAS(up & POOL) && OBSOLETE && (moved & up) != 0 -> printf("%d joins\n", _pid); join() }
+  /* The operator follows the guide on each host, and does not know that the old servers are back. */
+  :: d_step { OWN_ETCD && HAS(up & POOL) && moved != 0 && !abandoned && OLD_QUORUM ->
+       printf("%d is told to adopt the restored cluster, but reaches the old one\n", _pid);
+       if
+       :: FLAW == (MINE -> ADOPTS_OLDER : ADOPTS_JOINED) -> join(); DROP(joined); ADD(confirmed)
+       :: else
+       fi }
   :: d_step { HAS(up & ETCD & ~moved) && moved != 0 && !abandoned && (MINE || OWN_ETCD) ->
        printf("%d moves its etcd\n", _pid); ADD(moved) }
   :: d_step { HAS(awaited & moved & ~HOSTS) -> printf("the witness has joined\n"); DROP(awaited) }

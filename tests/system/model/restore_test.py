@@ -31,7 +31,8 @@ class Restore(unittest.TestCase):
 
     def test_weakened_rules_fail(self):
         flaws = ["SILENCE", "OLD_HEARTBEAT HA", "ONE_BY_ONE HA", "NO_WITNESS", "BLIND_CONFIRM HA", "BLIND_REMOVE HA",
-                 "EMPTY_LIST OWN_ETCD", "NO_RECHECK", "EARLY_RECOVERY HA", "KEEPS_IMAGE"]
+                 "EMPTY_LIST OWN_ETCD", "NO_RECHECK", "EARLY_RECOVERY HA", "KEEPS_IMAGE",
+                 "ADOPTS_JOINED OWN_ETCD", "ADOPTS_JOINED OWN_ETCD HA", "ADOPTS_OLDER OWN_ETCD HA"]
         self.expect("assertion violated", [f"FLAW={flaw}" for flaw in flaws], [])
 
 
