@@ -30,22 +30,22 @@ class UnusableEtcd final : public Etcd {
   std::string reason_;
 };
 
-int attach_disk(HostLocks& locks, const std::string& config, const LockOptions& options) {
-  const auto names_dir = std::filesystem::path(config).parent_path() / "disks";
+int attach_disk(HostLocks& locks, const Options& common, const LockOptions& options) {
+  const auto names_dir = std::filesystem::path(common.config).parent_path() / "disks";
   const auto disk = identify_disk(options.path, names_dir.string());
   if (!disk) return report_failure("", disk.error());
   Attachment attachment = options.attachment;
   attachment.disk = *disk;
   const auto state = locks.attach(attachment, options.timeout);
   if (!state) {
-    Error error = with_outage_advice(state.error());
+    Error error = with_outage_advice(state.error(), common.uses_own_etcd());
     if (error.kind == Error::Kind::kIo && error.code != EBUSY) {
       error.hint +=
           fmt::format(". If no other host {}, set VXS_LOCK_OVERRIDE=1 for xl",
                       attachment.is_restore ? "has used the disk since the save" : "uses the disk");
     }
     return report_failure(fmt::format("cannot lock disk {}: ", options.path),
-                          with_config(config, error));
+                          with_config(common.config, error));
   }
   fmt::print("disk={}\n", *disk);
   if (*state == LocalLock::State::kLocked) return kExitOk;
@@ -104,7 +104,7 @@ int run_lock_action(const Options& common, Etcd& etcd, const LockOptions& option
   HostLocks locks(etcd, *machine, common.locks.interval);
   switch (options.action) {
     case LockOptions::Action::kAttach:
-      return attach_disk(locks, common.config, options);
+      return attach_disk(locks, common, options);
     case LockOptions::Action::kDetach:
       return detach_disk(locks, options);
     case LockOptions::Action::kSync:
@@ -113,8 +113,9 @@ int run_lock_action(const Options& common, Etcd& etcd, const LockOptions& option
       break;
   }
   const Result<void> ready = check_autostart(locks, options);
-  return ready ? kExitOk
-               : report_failure("", with_config(common.config, with_outage_advice(ready.error())));
+  if (ready) return kExitOk;
+  const Error error = with_outage_advice(ready.error(), common.uses_own_etcd());
+  return report_failure("", with_config(common.config, error));
 }
 
 }  // namespace

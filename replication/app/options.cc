@@ -48,6 +48,7 @@ struct ParsedArgs {
   RecordsOptions records;
   std::string lock_dir;
   ReleaseOptions release;
+  ConfirmOptions confirm;
   VmsOptions vms;
   CopiesOptions copies;
   BootstrapOptions bootstrap;
@@ -264,6 +265,18 @@ void add_release(CLI::App& pool, ReleaseOptions& options) {
                "Kill the fence command after this long (default: 60s)");
 }
 
+void add_confirm(CLI::App& pool, ConfirmOptions& options) {
+  CLI::App* confirm =
+      cli11::add_subcommand(pool, "confirm", "Resume work after a boot without an etcd machine");
+  confirm->footer(
+      "Without --restored, first check that the pool was not restored anywhere.\n\n"
+      "Examples:\n"
+      "  vxs pool confirm             Continue in the cluster that this host has joined\n"
+      "  vxs pool confirm --restored  Leave that cluster for the restored one\n");
+  confirm->add_flag("--restored", options.is_restored,
+                    "Adopt a restored cluster of your own etcd instead");
+}
+
 void add_pool(CLI::App& app, ParsedArgs& parsed) {
   CLI::App& pool = *cli11::add_subcommand(app, "pool", "Inspect and manage a pool of hosts");
   pool.require_subcommand(0, 1);
@@ -280,11 +293,7 @@ void add_pool(CLI::App& app, ParsedArgs& parsed) {
   cli11::add_subcommand(pool, "locks", "List the disk locks")
       ->footer("Examples:\n  vxs pool locks --json\n");
   add_release(pool, parsed.release);
-  cli11::add_subcommand(pool, "confirm", "Resume work after a boot without an etcd machine")
-      ->footer(
-          "First check that the pool was not restored on a missing machine. With your own\n"
-          "etcd, this command also makes this host use a restored cluster.\n\n"
-          "Examples:\n  vxs pool confirm\n");
+  add_confirm(pool, parsed.confirm);
   add_leadership_commands(pool, parsed);
   add_bootstrap(pool, parsed);
 }
@@ -463,7 +472,7 @@ Result<Command> select_pool_command(const CLI::App& pool, ParsedArgs& parsed) {
   if (name == "copies") return parsed.copies;
   if (name == "locks") return LocksOptions{.json = parsed.json};
   if (name == "release") return parsed.release;
-  if (name == "confirm") return ConfirmOptions{};
+  if (name == "confirm") return parsed.confirm;
   if (name == "transfer") return parsed.transfer;
   if (name == "recover") return parsed.recover;
   if (name == "bootstrap") return parsed.bootstrap;

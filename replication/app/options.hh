@@ -76,7 +76,9 @@ struct ReleaseOptions {
   std::chrono::milliseconds fence_timeout{60'000};  ///< the command is killed after this time
 };
 /// `pool confirm`: confirms the etcd cluster on the administrator's word.
-struct ConfirmOptions {};
+struct ConfirmOptions {
+  bool is_restored = false;  ///< adopt a restored cluster, instead of confirming the joined one
+};
 /// `lock`: takes and releases this host's disk locks, for the hotplug script.
 struct LockOptions {
   enum class Action : std::uint8_t { kAttach, kDetach, kSync, kReady };
@@ -120,6 +122,11 @@ struct Options {
   /// Returns the configuration of this host's daemon. The socket path also applies to a stock
   /// daemon. Fails if the daemon's keys are invalid.
   [[nodiscard]] Result<vxs::config::Config> daemon_config() const;
+  /// Returns whether the administrator has configured etcd, rather than `vxs pool create` or
+  /// `join`.
+  [[nodiscard]] bool uses_own_etcd() const {
+    return !etcd.cert.starts_with("/etc/vxenstored/pool/");
+  }
   /// Returns this machine as a holder of disk locks.
   [[nodiscard]] Result<Machine> machine() const {
     return this_machine(name, locks.run_dir, locks.state_dir);

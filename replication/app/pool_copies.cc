@@ -9,6 +9,7 @@
 #include <filesystem>
 
 #include "replication/app/commands.hh"
+#include "replication/app/stores.hh"
 #include "replication/copies/copy_files.hh"
 #include "replication/copies/service/copy_service.hh"
 #include "replication/locks/lock_store.hh"
@@ -133,14 +134,16 @@ int list_copies(Context& context, bool json) {
     list_local_copies(context.options, json);
     return context.report_failure("cannot list the copies on other machines: ", survey.error());
   }
+  const Result<void> current = check_list_is_current(context);
+  int status = current ? kExitOk : context.report_error(kExitUnavailable, current.error());
   if (survey->policy.servers.empty())
-    return context.report_error(kExitRefused, no_servers_error().value());
-  int status = kExitOk;
+    return std::max(status, context.report_error(kExitRefused, no_servers_error().value()));
   std::map<std::pair<std::string, std::string>, CopyEntry> rows;
   for (const auto& [server, inventory] : survey->inventories) {
-    if (!inventory)
-      status = context.report_failure(fmt::format("cannot list the copies on {}: ", server),
-                                      inventory.error());
+    if (!inventory) {
+      const std::string prefix = fmt::format("cannot list the copies on {}: ", server);
+      status = std::max(status, context.report_failure(prefix, inventory.error()));
+    }
     for (const auto& [host, copy] : inventory.value_or(Inventory())) rows[{host, server}] = copy;
   }
   print_copies_header(json);

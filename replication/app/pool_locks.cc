@@ -13,6 +13,7 @@
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/fence_command.hh"
+#include "replication/app/stores.hh"
 #include "replication/ha/ha_keys.hh"
 #include "replication/locks/confirmation.hh"
 #include "replication/locks/release.hh"
@@ -97,7 +98,7 @@ Result<void> check_has_no_other_cluster(Etcd& etcd, const std::string& name) {
   for (const EtcdReply& reply : etcd.probe(servers)) {
     if (!reply.is_separate || !reply.is_from(servers.back())) continue;
     return rejected(name + " is running, and replies from another etcd cluster",
-                    "repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' for it");
+                    rejoin_advice(view, {name}));
   }
   return {};
 }
@@ -182,18 +183,23 @@ ReleaseRequest make_release_request(Etcd& etcd, const std::string& host,
   return request;
 }
 
+int report_outage(const Context& context, const std::string& prefix, const Error& error) {
+  return context.report_failure(prefix, with_outage_advice(error, context.options.uses_own_etcd()));
+}
+
 }  // namespace
 
 int run(Context& context, const LocksOptions& options) {
   const auto locks = read_pool_locks(context.etcd);
   if (!locks) return context.report_failure("cannot list the locks: ", locks.error());
+  const Result<void> current = check_list_is_current(context);
   std::vector<std::string> problems;
-  if (locks->blocked)
+  if (current && locks->blocked)
     problems.push_back("the list may be incomplete: " + locks->blocked.value_or(""));
-  if (!options.json && locks->table.empty()) {
-    fmt::print(stderr, "no disks are locked\n");
-  } else if (!options.json) {
+  if (!options.json && !locks->table.empty()) {
     fmt::print("{}", Table(kLockLayout).heading());
+  } else if (!options.json && current && !locks->blocked) {
+    fmt::print(stderr, "no disks are locked\n");
   }
   for (const auto& [key, holders] : locks->table) {
     if (!holders) {
@@ -205,6 +211,7 @@ int run(Context& context, const LocksOptions& options) {
     if (has_two_writers(*holders)) problems.push_back("disk " + disk + " has several writers");
   }
   for (const std::string& problem : problems) context.report_error(kExitRefused, problem);
+  if (!current) return context.report_error(kExitUnavailable, current.error());
   return problems.empty() ? kExitOk : kExitRefused;
 }
 
@@ -227,26 +234,35 @@ int run(Context& context, const ReleaseOptions& options) {
     fmt::print(stderr, "warning: cannot record the release in this host's history: {}\n",
                error_lines(recorded.error()));
   }
-  if (!awaited) return context.report_failure(prefix, with_outage_advice(awaited.error()));
+  if (!awaited) return report_outage(context, prefix, awaited.error());
   if (!awaited->empty()) fmt::print("New locks no longer wait for {}\n", fmt::join(*awaited, ", "));
   return kExitOk;
 }
 
-int run(Context& context, const ConfirmOptions& /*options*/) {
+int run(Context& context, const ConfirmOptions& options) {
   Signals::unblock();
-  const auto confirmed = retry_for(LockOptions().timeout, [&context]() -> Result<void> {
-    const Machine machine = VXS_TRY(context.options.machine());
-    VXS_TRY(confirm_by_hand(context.etcd, machine));
-    // The heartbeat confirms the waiting machines, even if this one's service is stopped.
-    const LockView view = VXS_TRY(read_lock_view(context.etcd, machine.host));
-    HostLocks locks(context.etcd, machine, context.options.locks.interval);
-    VXS_TRY(view.has_witness(machine.host) ? locks.sync_witness() : locks.sync({}));
-    return {};
+  const char* const prefix =
+      options.is_restored ? "cannot adopt the cluster: " : "cannot confirm: ";
+  const auto machine = context.options.machine();
+  if (!machine) return context.report_failure(prefix, machine.error());
+  const auto timeout = LockOptions().timeout;
+  const auto recorded = retry_for(timeout, [&] {
+    return (options.is_restored ? adopt_by_hand : confirm_by_hand)(context.etcd, *machine);
   });
-  if (!confirmed)
-    return context.report_failure("cannot confirm: ", with_outage_advice(confirmed.error()));
-  fmt::print("The etcd cluster is confirmed on {}\n", context.options.name);
-  return kExitOk;
+  if (!recorded) return report_outage(context, prefix, recorded.error());
+  if (options.is_restored) {
+    fmt::print("{} has left its previous etcd cluster, and adopted the restored one\n",
+               machine->host);
+  } else {
+    fmt::print("The etcd cluster is confirmed on {}\n", machine->host);
+  }
+  // The heartbeat confirms the waiting machines, even if this one's service is stopped.
+  const auto sent = retry_for(timeout, [&]() -> Result<LockSyncResult> {
+    const LockView view = VXS_TRY(read_lock_view(context.etcd, machine->host));
+    HostLocks locks(context.etcd, *machine, context.options.locks.interval);
+    return view.has_witness(machine->host) ? locks.sync_witness() : locks.sync({});
+  });
+  return sent ? kExitOk : context.report_failure("cannot send a heartbeat: ", sent.error());
 }
 
 }  // namespace vxs::replication

@@ -105,7 +105,10 @@ void monitor_pool(const std::stop_token& stop, const Options& options, bool list
     if (checks++ % kChecksPerEtcdSurvey == 0 || !snapshot.contents)
       snapshot.etcd = (*etcd)->health();
     if (stop.stop_requested()) return;
+    const bool was_readable = snapshot.contents.has_value();
     refresh_snapshot(**etcd, options, snapshot);
+    // The checks compare the two, so the survey must not predate a loss of the quorum.
+    if (was_readable && !snapshot.contents) snapshot.etcd = (*etcd)->health();
     publish_host_report(**etcd, snapshot);
     publish_peer_report(**etcd, snapshot);
     snapshot.copies = copies.survey();
@@ -125,6 +128,7 @@ void refresh_snapshot(Etcd& etcd, const Options& options, PoolSnapshot& snapshot
   report.certificate_expiry = expiry(options.etcd.cert);
   report.ca_expiry = expiry(options.etcd.ca);
   snapshot.host = options.name;
+  snapshot.uses_own_etcd = options.uses_own_etcd();
   snapshot.time = std::time(nullptr);
   if (options.locks.is_synced) snapshot.own_locks = read_local_locks(options.locks.run_dir);
   snapshot.contents = read_pool_contents(etcd);

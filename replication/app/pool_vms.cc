@@ -159,20 +159,15 @@ int print_vms(const Hosts& hosts, const VmsOptions& options) {
                       fmt::format("no VM name or UUID matches '{0}'; try '{0}*'", options.pattern));
 }
 
-}  // namespace
-
-int run(Context& context, const VmsOptions& options) {
-  const auto hosts = read_hosts(context.etcd, options.last_boot);
-  if (!hosts) return context.report_error(kExitUnavailable, hosts.error());
-  if (options.host.empty()) return print_vms(*hosts, options);
-  const auto host = std::ranges::find(*hosts, options.host, &PoolStore::name);
-  if (host == hosts->end()) {
+int print_host_vms(Context& context, const Hosts& hosts, const VmsOptions& options) {
+  const auto host = std::ranges::find(hosts, options.host, &PoolStore::name);
+  if (host == hosts.end()) {
     return context.report_error(kExitRefused,
                                 not_found(fmt::format("host '{}' not found in etcd", options.host),
                                           "run 'vxs pool' to list the hosts")
                                     .value());
   }
-  const int status = print_vms(*hosts, options);
+  const int status = print_vms(hosts, options);
   if (host->is_awaited) {
     fmt::print(stderr,
                "warning: {} has not joined again since etcd was restored, and may be running these "
@@ -188,17 +183,31 @@ int run(Context& context, const VmsOptions& options) {
   return status;
 }
 
+}  // namespace
+
+int run(Context& context, const VmsOptions& options) {
+  const auto hosts = read_hosts(context.etcd, options.last_boot);
+  if (!hosts) return context.report_error(kExitUnavailable, hosts.error());
+  const Result<void> current = check_list_is_current(context);
+  const int status =
+      options.host.empty() ? print_vms(*hosts, options) : print_host_vms(context, *hosts, options);
+  return current ? status : context.report_error(kExitUnavailable, current.error());
+}
+
 int run(Context& context, const WatchOptions& /*options*/) {
   std::map<std::string, Json> printed;        // keyed by host and UUID
   std::map<std::string, std::string> errors;  // the last error of each host
   Hosts hosts;  // the last known state, which ages while etcd is unavailable
-  bool was_available = true;
+  bool was_available = true, was_current = true;
   do {
     auto latest = read_hosts(context.etcd, false);
     if (!latest && was_available) context.report_error(kExitUnavailable, latest.error());
     was_available = latest.has_value();
     if (latest) {
       hosts = *std::move(latest);
+      const Result<void> current = check_list_is_current(context);
+      if (!current && was_current) context.report_error(kExitUnavailable, current.error());
+      was_current = current.has_value();
     } else {
       for (PoolStore& host : hosts) host.read_at = std::time(nullptr);
     }
@@ -216,8 +225,8 @@ int run(Context& context, const WatchOptions& /*options*/) {
       if (std::exchange(printed[key], line) != line) print_json(line);
     }
     for (auto it = printed.begin(); it != printed.end();) {
-      // A VM that is missing from an unreadable host may still be running.
-      const bool exists = lines.contains(it->first) ||
+      // A VM that is missing from an unreadable host or an obsolete cluster may still be running.
+      const bool exists = !was_current || lines.contains(it->first) ||
                           unreadable.contains(it->first.substr(0, it->first.rfind('/')));
       if (!exists) {
         it->second["removed"] = true;

@@ -1,5 +1,7 @@
 #include "replication/app/stores.hh"
 
+#include "replication/locks/confirmation.hh"
+
 namespace vxs::replication {
 
 Json store_json(const PoolStore& store) {
@@ -19,6 +21,16 @@ Json store_json(const PoolStore& store) {
           {"xenstore_version", or_null(store.xenstore.version)},
           {"xenstore_unreachable_since", time(store.xenstore.unreachable_since)},
           {"error", or_null(store.error)}};
+}
+
+Result<void> check_list_is_current(Context& context) {
+  if (!context.options.locks.is_synced) return {};
+  auto confirmed = context.options.machine().and_then([&](const Machine& machine) -> Result<void> {
+    const Page page = VXS_TRY(context.etcd.read({.from = kGenerationKey}));
+    return check_confirmed(context.etcd, machine, page.cluster);
+  });
+  if (!confirmed) confirmed.error().message.insert(0, "the list may be incomplete: ");
+  return confirmed;
 }
 
 }  // namespace vxs::replication

@@ -3,11 +3,19 @@
 
 #include "daemon/client/pool_status.hh"
 #include "replication/etcd/etcd.hh"
+#include "replication/health/pool_snapshot.hh"
 
 namespace vxs::replication {
 
-/// Adds etcd's problems and figures to `status`.
-void check_etcd(const EtcdHealth& etcd, client::PoolStatus& status);
+/// If the pool is unreadable for lack of a quorum, adds one problem for that and for the checks
+/// that it prevents, and returns true.
+bool check_lost_quorum(const PoolSnapshot& snapshot, client::PoolStatus& status);
+
+/// Adds etcd's other problems, and its figures, to `status`. REQUIRES: `snapshot.etcd` has a value.
+void check_etcd(const PoolSnapshot& snapshot, client::PoolStatus& status);
+
+/// Returns the advice for an etcd member that does not work, without a full stop.
+[[nodiscard]] const char* etcd_log_advice(const PoolSnapshot& snapshot);
 
 /// Returns "etcd member host-a", with the ID in place of the name if it has never started.
 [[nodiscard]] std::string etcd_member_label(const EtcdMember& member);

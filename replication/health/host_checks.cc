@@ -11,7 +11,9 @@
 namespace vxs::replication {
 namespace {
 
-std::string rejoin_commands(const Member& member) {
+std::string rejoin_commands(const PoolContents& pool, const Member& member) {
+  if (is_registered_by_hand(pool.locks.machines, member.name))
+    return "'vxs pool confirm --restored' on that host, with this cluster in its [replication]";
   return fmt::format("'vxs pool add {} {}' in this cluster, and then 'vxs pool join' on that host",
                      member.name, member.address.substr(0, member.address.rfind(':')));
 }
@@ -23,8 +25,11 @@ bool add_host_apart(const PoolContents& pool, const Member& member, bool is_runn
     status.add("pool-misconfigured",
                member.name + " is running, but does not use this etcd cluster.",
                fmt::format("Do not start its VMs elsewhere. If the pool was last restored in that "
-                           "host's cluster, add and join this machine there. Otherwise, run {}.",
-                           rejoin_commands(member)));
+                           "host's cluster, {} there. Otherwise, run {}.",
+                           is_registered_by_hand(pool.locks.machines, member.name)
+                               ? "move this machine"
+                               : "add and join this machine",
+                           rejoin_commands(pool, member)));
     return true;
   }
   if (!pool.locks.awaited.contains(member.name)) return false;
@@ -33,8 +38,8 @@ bool add_host_apart(const PoolContents& pool, const Member& member, bool is_runn
       fmt::format(
           "The state of {} is unknown: it has yet to connect to this new or restored etcd cluster.",
           member.name),
-      fmt::format("It may still be running VMs. If it is up, run {}. {}.", rejoin_commands(member),
-                  release_advice(pool.locks.awaited)));
+      fmt::format("It may still be running VMs. If it is up, run {}. {}.",
+                  rejoin_commands(pool, member), release_advice(pool.locks.awaited)));
   return true;
 }
 

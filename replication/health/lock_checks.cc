@@ -42,8 +42,9 @@ class LockChecks {
 
   void run() {
     if (pool_.locks.blocked) {
-      status_.add("locks-blocked", fmt::format("Disks cannot be locked: {}.", *pool_.locks.blocked),
-                  "Running VMs are unaffected.");
+      status_.add(
+          "locks-blocked", fmt::format("Disks cannot be locked: {}.", *pool_.locks.blocked),
+          "Running VMs are unaffected. The pool's lists of locks and VMs may be incomplete.");
     }
     for (const auto& [disk, holders] : pool_.locks.table) {
       if (holders) {

@@ -75,8 +75,7 @@ void condense(std::vector<client::PoolProblem>& problems) {
 }  // namespace
 
 client::PoolStatus PoolChecker::check(const PoolSnapshot& snapshot, ChangeTracker::Duration now) {
-  const char* const advice =
-      "Check the network, and 'journalctl -u vxenstored-etcd' on etcd's members.";
+  const std::string advice = fmt::format("{} on etcd's members.", etcd_log_advice(snapshot));
   client::PoolStatus status;
   if (snapshot.contents) {
     tracker_.start_snapshot(now);
@@ -86,17 +85,20 @@ client::PoolStatus PoolChecker::check(const PoolSnapshot& snapshot, ChangeTracke
     status.problems = last_critical_;
     for (client::PoolProblem& problem : status.problems)
       problem.message.insert(0, "When last checked: ");
+  }
+  const bool is_outage_explained = check_lost_quorum(snapshot, status);
+  if (!snapshot.contents && !is_outage_explained) {
     status.add_failed_check("the pool's hosts, VMs and locks", snapshot.contents.error().text(),
                             advice);
   }
   check_own_locks(snapshot, status);
   check_certificates(snapshot, status);
   if (snapshot.etcd) {
-    check_etcd(*snapshot.etcd, status);
+    check_etcd(snapshot, status);
     check_peer_links(*snapshot.etcd,
                      snapshot.contents ? snapshot.contents->peer_reports : PeerReports{},
                      snapshot.time, status);
-  } else {
+  } else if (!is_outage_explained) {
     status.add_failed_check("etcd's members, size and alarms", snapshot.etcd.error().text(),
                             advice);
   }

@@ -51,6 +51,7 @@ struct PoolSnapshot {
   Result<CopySurvey> copies{};
   // The rest describes the machine that took the snapshot, and is available without etcd.
   std::string host;
+  bool uses_own_etcd = false;  ///< so the set-up commands and vxenstored-etcd.service do not apply
   HostReport own_report;
   Result<LocalLocks> own_locks;
 };

@@ -12,9 +12,6 @@
 namespace vxs::replication {
 namespace {
 
-constexpr const char* kRejoinAdvice =
-    "run 'vxs pool add NAME ADDRESS' in the restored pool, and 'vxs pool join' here";
-
 struct Confirmation {
   std::string boot_id;
   std::uint64_t cluster = 0;  ///< that the machine has joined; 0 before its first contact
@@ -125,38 +122,53 @@ Result<RollCall> call_etcd_machines(Etcd& etcd, const LockView& view) {
   return result;
 }
 
-Error unconfirmed_error(const RollCall& machines) {
+/// Returns the advice for moving the machine to a restored cluster that it does not reach yet.
+const char* move_advice(const LockView& view, const Machine& machine) {
+  return is_registered_by_hand(view.machines, machine.host)
+             ? "stop the old etcd servers, list only the restored ones in [replication], and run "
+               "'vxs pool confirm --restored' here"
+             : "run 'vxs pool add NAME ADDRESS' in the restored pool, and 'vxs pool join' here";
+}
+
+Error unconfirmed_error(const RollCall& machines, const LockView& view, const Machine& machine) {
   const std::string prefix = "the etcd cluster is not confirmed since this machine's boot or join";
+  const bool is_by_hand = is_registered_by_hand(view.machines, machine.host);
   if (!machines.elsewhere.empty()) {
     return {.code = EBUSY,
             .message = fmt::format("{}: another cluster replies on {}", prefix,
                                    fmt::join(machines.elsewhere, ", ")),
-            .hint = fmt::format("if the pool was restored there, {}. If that cluster is obsolete "
-                                "or abandoned, run 'systemctl disable --now vxenstored-etcd' "
-                                "there, and erase its data",
-                                kRejoinAdvice)};
+            .hint = fmt::format(
+                "if the pool was restored there, {}. If that cluster is obsolete or abandoned, {} "
+                "there, and erase its data",
+                move_advice(view, machine),
+                is_by_hand ? "stop etcd" : "run 'systemctl disable --now vxenstored-etcd'")};
   }
   return {.code = EBUSY,
           .message =
               fmt::format("{}: no reply from etcd on {}", prefix, fmt::join(machines.absent, ", ")),
-          .hint = fmt::format("start etcd there, or check that the pool was not restored there and "
+          .hint = fmt::format("start etcd there, or check that the pool was not restored {} and "
                               "then run 'vxs pool confirm'. If it was restored, {}",
-                              kRejoinAdvice)};
-}
-
-/// Returns whether the machine changes clusters with `vxs pool join`, and not by adopting one.
-bool can_run_join(const LockView& view, const Machine& machine) {
-  const auto self = std::ranges::find(view.machines, machine.host, &PoolMachine::name);
-  return self == view.machines.end() || !self->is_registered_by_hand;
+                              is_by_hand ? "anywhere" : "there", move_advice(view, machine))};
 }
 
 Error not_joined_error(const LockView& view, const Machine& machine) {
   return {.code = EBUSY,
           .message = "this machine has not joined the etcd cluster that replies",
           .hint = fmt::format(
-              "if the pool was restored to that cluster, {}. Otherwise, stop that "
-              "cluster",
-              can_run_join(view, machine) ? kRejoinAdvice : "run 'vxs pool confirm' here")};
+              "if the pool was restored to that cluster, {}. Otherwise, stop that cluster",
+              is_registered_by_hand(view.machines, machine.host)
+                  ? "run 'vxs pool confirm --restored' here"
+                  : move_advice(view, machine))};
+}
+
+/// Makes a waiting machine's error final, so that a command does not retry.
+auto refuse_by_hand(const Error& error) { return rejected(error.message, error.hint); }
+
+Result<void> check_no_machine_is_elsewhere(Etcd& etcd, const LockView& view,
+                                           const Machine& machine) {
+  const RollCall machines = VXS_TRY(call_etcd_machines(etcd, view));
+  if (machines.elsewhere.empty()) return {};
+  return refuse_by_hand(unconfirmed_error(machines, view, machine));
 }
 
 }  // namespace
@@ -177,7 +189,7 @@ Result<void> check_confirmed(Etcd& etcd, const Machine& machine, std::uint64_t c
   };
   if (!record.is_confirmed && std::ranges::none_of(view.reports, confirms)) {
     const RollCall machines = VXS_TRY(call_etcd_machines(etcd, view));
-    if (!machines.absent.empty()) return tl::unexpected(unconfirmed_error(machines));
+    if (!machines.absent.empty()) return tl::unexpected(unconfirmed_error(machines, view, machine));
   }
   return record_confirmation(machine, cluster);
 }
@@ -207,20 +219,48 @@ Result<void> adopt_restored_cluster(Etcd& etcd, const Machine& machine) {
 Result<void> confirm_by_hand(Etcd& etcd, const Machine& machine) {
   const LockView view = VXS_TRY(read_lock_view(etcd, machine.host));
   const Confirmation record = VXS_TRY(record_contact(machine, view.observation));
-  const auto refuse = [](const Error& error) { return rejected(error.message, error.hint); };
-  const bool has_joined = record.cluster == view.observation.cluster.id;
-  if (has_joined && record.is_confirmed) return {};
-  if (!has_joined && can_run_join(view, machine)) return refuse(not_joined_error(view, machine));
-  const RollCall machines = VXS_TRY(call_etcd_machines(etcd, view));
-  if (!machines.elsewhere.empty()) return refuse(unconfirmed_error(machines));
-  return has_joined ? record_confirmation(machine, record.cluster)
-                    : adopt_restored_cluster(etcd, machine);
+  if (record.cluster != view.observation.cluster.id)
+    return refuse_by_hand(not_joined_error(view, machine));
+  if (record.is_confirmed) return {};
+  VXS_TRY(check_no_machine_is_elsewhere(etcd, view, machine));
+  return record_confirmation(machine, record.cluster);
+}
+
+Result<void> adopt_by_hand(Etcd& etcd, const Machine& machine) {
+  const LockView view = VXS_TRY(read_lock_view(etcd, machine.host));
+  if (!is_registered_by_hand(view.machines, machine.host)) {
+    return rejected("--restored is only for a pool with your own etcd",
+                    fmt::format("if the pool was restored, {}. Otherwise, run 'vxs pool status'",
+                                move_advice(view, machine)));
+  }
+  if (!view.observation.members.contains(machine.host)) return rejected(not_a_member(machine.host));
+  const Confirmation record = VXS_TRY(record_contact(machine, view.observation));
+  if (record.cluster == view.observation.cluster.id) {
+    return rejected("this machine has already joined the etcd cluster that replies",
+                    fmt::format("if the pool was restored to another cluster, {}. Otherwise, there "
+                                "is nothing to adopt: run 'vxs pool status'",
+                                move_advice(view, machine)));
+  }
+  // The cluster from before a restore is also another one, for a host that has left it.
+  const LocalLocks local = VXS_TRY(update_local_locks(machine));
+  if (check_generation(view.generation, view.observation, {}).is_open() &&
+      (view.generation.number < local.last_seen.generation_number ||
+       view.observation.cluster.id == local.last_seen.cluster.id)) {
+    return rejected(
+        "the etcd cluster that replies is older than the one that this machine has joined",
+        fmt::format("stop the old etcd servers, and list only the restored ones in [replication]. "
+                    "To abandon the restore instead, erase the restored cluster, run 'etcdctl del "
+                    "{}', and repeat this command",
+                    kGenerationKey));
+  }
+  VXS_TRY(check_no_machine_is_elsewhere(etcd, view, machine));
+  return adopt_restored_cluster(etcd, machine);
 }
 
 Result<void> check_restore_is_complete(const LockView& view) {
   const LockGeneration generation = check_generation(view.generation, view.observation, {});
   if (!generation.is_restoring()) return {};
-  return tl::unexpected(blocked_error(generation, view.observation.members));
+  return tl::unexpected(blocked_error(generation, view));
 }
 
 Result<Page> ConfirmedEtcd::read(const ReadRequest& query) {

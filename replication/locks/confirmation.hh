@@ -30,9 +30,14 @@ namespace vxs::replication {
 /// Makes the restored cluster at `etcd` wait for all machines, and then joins and confirms it.
 [[nodiscard]] Result<void> adopt_restored_cluster(Etcd& etcd, const Machine& machine);
 
-/// Confirms the cluster on the administrator's word. With the user's own etcd, this also adopts a
-/// restored cluster. Fails with kRejected while an etcd machine replies from another cluster.
+/// Confirms the cluster that the machine has joined, on the administrator's word. Fails with
+/// kRejected if another cluster replies, at `etcd` or on one of the etcd machines.
 [[nodiscard]] Result<void> confirm_by_hand(Etcd& etcd, const Machine& machine);
+
+/// Calls adopt_restored_cluster() for a host that was registered by hand. Fails with kRejected for
+/// any other machine, for the cluster that it has joined or an older one, and while an etcd machine
+/// replies from another cluster.
+[[nodiscard]] Result<void> adopt_by_hand(Etcd& etcd, const Machine& machine);
 
 /// Fails while a restored pool waits for some of its machines.
 [[nodiscard]] Result<void> check_restore_is_complete(const LockView& view);

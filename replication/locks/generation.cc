@@ -3,8 +3,6 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include <cerrno>
-
 #include <algorithm>
 
 #include "replication/etcd/fields.hh"
@@ -120,21 +118,6 @@ std::string release_advice(const std::set<std::string>& awaited) {
   return fmt::format(
       "If all missing machines are powered off now, run 'vxs pool release {} --already-fenced'",
       fmt::join(awaited, " "));
-}
-
-Error blocked_error(const LockGeneration& generation, const std::set<std::string>& members) {
-  const std::set<std::string> hosts = generation.awaited(members);
-  if (hosts.empty())
-    return {.message = "new disk locks are blocked until the next heartbeat of any host"};
-  return {
-      .code = EBUSY,
-      .message = fmt::format("new disk locks are blocked because {}: waiting for the locks of {}",
-                             generation.blocked_by, fmt::join(hosts, ", ")),
-      .hint =
-          "start vxenstored-replicate.service there. After a restore, repeat 'vxs pool add NAME "
-          "ADDRESS' and 'vxs pool join' for a machine that is running, or with your own etcd, run "
-          "'vxs pool confirm' on it. " +
-          release_advice(hosts)};
 }
 
 }  // namespace vxs::replication

@@ -9,8 +9,6 @@
 #include <string>
 #include <string_view>
 
-#include "store/base/result.hh"
-
 namespace vxs::replication {
 
 /// The identity of an etcd cluster.
@@ -78,10 +76,5 @@ struct Observation {
 
 /// Returns the advice, without a full stop, for ending the wait for the `awaited` machines.
 [[nodiscard]] std::string release_advice(const std::set<std::string>& awaited);
-
-/// Explains why `generation` grants no locks, with advice.
-/// The kind is kIo, and the code is EBUSY while hosts are awaited.
-[[nodiscard]] Error blocked_error(const LockGeneration& generation,
-                                  const std::set<std::string>& members);
 
 }  // namespace vxs::replication

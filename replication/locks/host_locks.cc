@@ -349,8 +349,7 @@ Result<LockView> HostLocks::check_ready() {
     // Another host may have brought back a release, and opened the generation, since that sync.
     if (view.generation.is_open() && local.releases != view.releases) VXS_TRY(sync({}));
   }
-  if (!view.generation.is_open())
-    return tl::unexpected(blocked_error(view.generation, view.observation.members));
+  if (!view.generation.is_open()) return tl::unexpected(blocked_error(view.generation, view));
   return view;
 }
 

@@ -1,6 +1,7 @@
 #include "replication/locks/lock_store.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <array>
 #include <cerrno>
@@ -154,12 +155,50 @@ std::vector<EtcdMember> etcd_machines(const LockView& view) {
   return servers;
 }
 
-Error with_outage_advice(Error error) {
-  if (error.kind == Error::Kind::kIo && error.hint.empty()) {
-    error.hint =
-        "check 'journalctl -u vxenstored-etcd' on etcd's members. If the pool was restored or this "
-        "host was removed, repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' for it";
+bool is_registered_by_hand(const std::vector<PoolMachine>& machines, const std::string& name) {
+  const auto machine = std::ranges::find(machines, name, &PoolMachine::name);
+  if (machine != machines.end()) return machine->is_registered_by_hand;
+  return !machines.empty() && std::ranges::all_of(machines, &PoolMachine::is_registered_by_hand);
+}
+
+std::string rejoin_advice(const LockView& view, const std::set<std::string>& names) {
+  std::set<std::string> joining, adopting;
+  for (const std::string& name : names)
+    (is_registered_by_hand(view.machines, name) ? adopting : joining).insert(name);
+  std::vector<std::string> steps;
+  if (!joining.empty()) {
+    steps.push_back(fmt::format("repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' for {}",
+                                fmt::join(joining, ", ")));
   }
+  if (!adopting.empty()) {
+    steps.push_back(
+        fmt::format("list this cluster of your own etcd in [replication] on {}, and run "
+                    "'vxs pool confirm --restored' there",
+                    fmt::join(adopting, ", ")));
+  }
+  return fmt::to_string(fmt::join(steps, "; "));
+}
+
+Error blocked_error(const LockGeneration& generation, const LockView& view) {
+  const std::set<std::string> hosts = generation.awaited(view.observation.members);
+  if (hosts.empty())
+    return {.message = "new disk locks are blocked until the next heartbeat of any host"};
+  return {
+      .code = EBUSY,
+      .message = fmt::format("new disk locks are blocked because {}: waiting for the locks of {}",
+                             generation.blocked_by, fmt::join(hosts, ", ")),
+      .hint = fmt::format("start vxenstored-replicate.service there. After a restore, {}. {}",
+                          rejoin_advice(view, hosts), release_advice(hosts))};
+}
+
+Error with_outage_advice(Error error, bool uses_own_etcd) {
+  if (error.kind != Error::Kind::kIo || !error.hint.empty()) return error;
+  error.hint = uses_own_etcd
+                   ? "check etcd's members. If etcd was restored, list the restored cluster in "
+                     "[replication], and run 'vxs pool confirm --restored' here"
+                   : "check 'journalctl -u vxenstored-etcd' on etcd's members. If the pool was "
+                     "restored or this host was removed, repeat 'vxs pool add NAME ADDRESS' and "
+                     "'vxs pool join' for it";
   return error;
 }
 
@@ -172,11 +211,15 @@ Result<PoolLocks> read_pool_locks(Etcd& etcd) {
       view.generation.number == 0 && locks.table.empty() && locks.reports.empty();
   const LockGeneration generation = check_generation(view.generation, view.observation, {});
   if (!generation.is_open() && !is_unused) {
-    locks.blocked = blocked_error(generation, view.observation.members).text();
+    locks.blocked = blocked_error(generation, view).text();
     locks.awaited = generation.awaited(view.observation.members);
   }
   locks.is_restoring = generation.is_restoring();
   locks.cluster = view.observation.cluster.id;
+  locks.machines = view.machines;
+  for (const EtcdMember& server : etcd_machines(view)) {
+    if (!view.has_voter(server.name)) locks.outside_etcd.insert(server.name);
+  }
   return locks;
 }
 

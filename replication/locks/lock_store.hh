@@ -71,8 +71,17 @@ struct LockView {
 /// Returns etcd's voting members, and then the machines that are registered as running etcd, with
 /// the ID 0. After a restore, those include servers that the cluster does not list.
 [[nodiscard]] std::vector<EtcdMember> etcd_machines(const LockView& view);
+/// Returns whether the machine `name` changes clusters with `vxs pool confirm --restored` instead
+/// of `vxs pool join`. One that is not among `machines` counts as such if all of them do.
+[[nodiscard]] bool is_registered_by_hand(const std::vector<PoolMachine>& machines,
+                                         const std::string& name);
+/// Returns the advice, without a full stop, for bringing the machines `names` into this cluster.
+[[nodiscard]] std::string rejoin_advice(const LockView& view, const std::set<std::string>& names);
+/// Explains why `generation` grants no locks, with advice.
+/// The kind is kIo, and the code is EBUSY while hosts are awaited.
+[[nodiscard]] Error blocked_error(const LockGeneration& generation, const LockView& view);
 /// Adds a hint to a kIo error that has none.
-[[nodiscard]] Error with_outage_advice(Error error);
+[[nodiscard]] Error with_outage_advice(Error error, bool uses_own_etcd);
 
 /// The locks of the whole pool, for display and for health checks.
 struct PoolLocks {
@@ -82,6 +91,9 @@ struct PoolLocks {
   std::set<std::string> awaited{};     ///< the hosts that have not reported since a restore
   bool is_restoring = false;           ///< see LockGeneration
   std::uint64_t cluster = 0;           ///< the ID of the etcd cluster
+  std::vector<PoolMachine> machines{};
+  /// The etcd machines that are not voting members, and for which a boot nevertheless waits.
+  std::set<std::string> outside_etcd{};
 };
 [[nodiscard]] Result<PoolLocks> read_pool_locks(Etcd& etcd);
 

@@ -45,8 +45,7 @@ class HostRelease {
       return std::chrono::microseconds(interval_) / 4;
     return rejected(request_.host + " is sending heartbeats, so its VMs may be running",
                     is_awaited_
-                        ? "let it report its locks: repeat 'vxs pool add NAME ADDRESS' and "
-                          "'vxs pool join' for it"
+                        ? "let it report its locks: " + rejoin_advice(first_view_, {request_.host})
                         : "check the host's name; shut down the VMs there, or power the host off");
   }
 
@@ -190,8 +189,8 @@ Result<std::set<std::string>> select_awaited(const LockView& view, const Machine
       fmt::format("{}, so all missing machines must be off at the same time, which a fence "
                   "command does not ensure",
                   view.generation.blocked_by),
-      "repeat 'vxs pool add NAME ADDRESS' and 'vxs pool join' for those that are running. " +
-          release_advice(missing));
+      fmt::format("if they are running, {}. {}", rejoin_advice(view, missing),
+                  release_advice(missing)));
 }
 
 Result<void> await_silence(std::vector<HostRelease>& releases) {

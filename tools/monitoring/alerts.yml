@@ -112,7 +112,9 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Xenstore on {{ $labels.instance }} cannot reach an etcd quorum
-          description: Disk locks, replication and the HA store are unavailable. Check etcd.
+          description: >-
+            Disk locks, replication and the HA store are unavailable. Start etcd's members, or
+            restore the pool if too many are lost for good. `vxs status` shows the details.
 
       - alert: XenstoreHaNoLeader
         expr: vxenstored_problem{problem="ha-no-leader"} == 1

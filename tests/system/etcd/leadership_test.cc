@@ -94,7 +94,8 @@ class Leadership : public testing::Test {
   }
   // Makes the hosts use the restored cluster.
   void adopt(const std::vector<std::string>& names) {
-    for (const std::string& name : names) EXPECT_EQ(pool_on(name, {"confirm"}).err, "");
+    for (const std::string& name : names)
+      EXPECT_EQ(pool_on(name, {"confirm", "--restored"}).err, "");
   }
   bool logs_eventually(const std::string& host, const std::string& text) {
     return eventually([&] { return hosts_.at(host)->log().find(text) != std::string::npos; });
@@ -272,7 +273,7 @@ TEST_F(Leadership, RestoreLosesNoWrite) {
   ASSERT_NO_FATAL_FAILURE(take_backup());
   ASSERT_TRUE(write("after the backup"));
   ASSERT_NO_FATAL_FAILURE(restore_backup());
-  ASSERT_TRUE(logs_eventually("a", "'vxs pool confirm'"));
+  ASSERT_TRUE(logs_eventually("a", "'vxs pool confirm --restored'"));
   adopt({"a", "b", "c"});
   CompletedProcess advice;
   ASSERT_TRUE(eventually([&] {
@@ -299,7 +300,13 @@ TEST_F(Leadership, RestoreAfterRebootServesBackupOnlyIfLossIsAccepted) {
   ASSERT_TRUE(logs_eventually("b", "waiting for a report from a, c"));
   hosts_["a"]->start();
   add("c");
-  adopt({"a", "b", "c"});
+  adopt({"a"});
+  // These have only ever joined the restored cluster, and have no agent to report their locks.
+  for (const char* name : {"b", "c"}) {
+    EXPECT_THAT(pool_on(name, {"confirm", "--restored"}).err, HasSubstr("has already joined"));
+    EXPECT_EQ(pool_on(name, {"confirm"}).out,
+              fmt::format("The etcd cluster is confirmed on {}\n", name));
+  }
   ASSERT_TRUE(logs_eventually("b", "all members have reported"));
   EXPECT_EQ(pool({"recover", "--accept-loss"}).exit_code, 2);
   EXPECT_THAT(pool({"recover", "--accept-loss", "--from", "a"}).err,

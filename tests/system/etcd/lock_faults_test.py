@@ -9,6 +9,7 @@ from machines import isolate
 from pool_guide_test import HA_SOCKET, PoolTest, lock
 
 NAMES = "/etc/vxenstored/disks"
+NEXT_POWER_CUT = "'vxs pool confirm' after the next power cut"
 # A FUSE file system whose server never replies.
 HANG = """mkdir hung; exec 7<>/dev/fuse
     mount -i -t fuse -o fd=7,rootmode=40000,user_id=0,group_id=0 hung hung
@@ -86,6 +87,15 @@ class Restores(PoolTest):
         result = host.wait_for(f"{lock(1)} --timeout 1s", f"^disk=|{reason}")
         self.assertNotEqual(result.returncode, 0, "a lock was granted")
 
+    def expect_lost_quorum(self, host):
+        status = host.wait_for("vxs pool status", "etcd has no quorum").stdout
+        self.assertEqual(status.count("\n! "), 1, status)
+        self.assertIn("'vxs pool restore'", status)
+        self.assertNotRegex(status, "replace|remove")
+        status = host.wait_for("vxs status --json", "vxs pool restore").stdout
+        self.assertEqual(status.count("replication-no-quorum"), 1, status)
+        host.wait_for("vxs metrics", 'replication-no-quorum"} 1')
+
     def test_old_members_neither_lock_nor_serve(self):
         a, b, witness = self.a, self.b, self.witness
         for host in (a, b):
@@ -96,6 +106,7 @@ class Restores(PoolTest):
         b.check("systemctl stop vxenstored-ha")
         for machine in (b, witness):
             machine.power_off()
+        self.expect_lost_quorum(a)
         a.check("vxs pool restore pool.backup; systemctl start vxenstored-ha")
         release = "vxs pool release host-b witness --already-fenced"
         recover = "vxs pool recover --accept-loss --from-etcd"
@@ -106,11 +117,19 @@ class Restores(PoolTest):
         a.check(f"{release}; {lock(1)}")
         a.wait_for(recover, "^recovered")
         a.wait_for(f"{HA_SOCKET} xenstore-write /value new; echo done", "^done")
+        a.wait_for("vxs pool status", f"{NEXT_POWER_CUT}.*'vxs pool remove witness'")
 
         a.check("ip link set eth0 down")
         for machine in (b, witness):
             machine.power_on()
         self.expect_blocked(b, "no reply from etcd on host-a")
+        for query in ("locks", "vms", "vms --host host-a", "copies"):
+            b.refuses(f"vxs pool {query} || {{ echo status $?; false; }}", "may be incomplete.*status 3")
+        self.assertEqual(b.run("vxs pool locks --json 2>/dev/null").stdout, "")
+        self.assertNotIn("no disks", b.run("vxs pool locks").stdout)
+        b.check("vxs pool watch >watch 2>&1 &")
+        b.wait_for("cat watch", "may be incomplete")
+        b.refuses("vxs pool confirm --restored", "only for a pool with your own etcd")
         self.assertIn("without a lock", b.check(f"{lock(2)} --timeout 1s --override"))
         a.check("ip link set eth0 up")
         self.expect_blocked(b, "another cluster replies on host-a")
@@ -121,6 +140,7 @@ class Restores(PoolTest):
 
         self.join(a, "host-b")
         b.refuses(lock(1), "in use by vm1 on host-a")
+        self.assertIn("vm1", b.check("vxs pool locks"))
         b.wait_for(f"{HA_SOCKET} xenstore-read /value", "^new$")
         b.wait_for("cat /run/vxenstored-ha.log", "discarding the acknowledged writes")
 
@@ -132,6 +152,7 @@ class Restores(PoolTest):
         b.refuses("vxs pool release host-a witness --already-fenced", "sending heartbeats|is running")
         b.power_off()
         a.check(lock(2))
+        a.wait_for("vxs pool status", f"{NEXT_POWER_CUT}.*'vxs pool remove host-b'")
 
         # The witness confirms a host that reboots.
         a.power_off()
@@ -148,6 +169,7 @@ class Restores(PoolTest):
         a.wait_for("vxs pool status", "not restored there and then run 'vxs pool confirm'")
         witness.check("vxs pool confirm")
         a.check(f"{lock(4)}; vxs pool remove host-b")
+        self.assertNotIn(NEXT_POWER_CUT, a.wait_for("vxs pool status", "^1 of 1 host up, 2 of 2 etcd").stdout)
         cut_power()
         a.wait_for(lock(1), "^disk=")
 

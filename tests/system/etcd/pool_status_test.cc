@@ -132,7 +132,7 @@ TEST_F(PoolHealth, EveryMemberReportsTheProblemsOfTheOthers) {
   await("on a " + replicate + " pool status", "b has stopped its service.*holds 1 disk lock");
 
   etcd.member(0).kill9();
-  await("on a vxs status --all", "When last checked: web1.*Cannot check the pool's hosts");
+  await("on a vxs status --all", "When last checked: web1.*etcd has no quorum");
   EXPECT_EQ(await("on b " + replicate + " pool status", "certificate of b expires").exit_code, 3);
 }
 

@@ -22,8 +22,11 @@ namespace {
 using namespace std::chrono_literals;
 using support::eventually;
 using test::FakeEtcd;
+using testing::AllOf;
+using testing::ContainsRegex;
 using testing::EndsWith;
 using testing::HasSubstr;
+using testing::Not;
 
 Attachment web1(std::uint32_t domid = 1, const std::string& disk = "web1") {
   return {.disk = disk,
@@ -117,6 +120,10 @@ struct Node {
   }
   std::string confirm() {
     const auto result = confirm_by_hand(link, machine);
+    return result ? "" : result.error().text();
+  }
+  std::string adopt() {
+    const auto result = adopt_by_hand(link, machine);
     return result ? "" : result.error().text();
   }
   // Returns a request to release this host, during which it sends heartbeats.
@@ -696,16 +703,75 @@ TEST_F(PoolLock, OnlyAHostThatWasRegisteredByHandAdoptsARestoredCluster) {
   b.reboot();
   for (Node* node : {&a, &b}) {
     EXPECT_THAT(node->attach(), HasSubstr("has not joined"));
-    EXPECT_EQ(node->confirm(), "");
+    EXPECT_THAT(node->confirm(), HasSubstr("'vxs pool confirm --restored' here"));
+    EXPECT_THAT(node->attach(), HasSubstr("has not joined"));
+    EXPECT_EQ(node->adopt(), "");
     EXPECT_EQ(node->sync(), "");
   }
   EXPECT_THAT(c.confirm(), HasSubstr("'vxs pool join' here"));
+  EXPECT_THAT(c.adopt(), HasSubstr("'vxs pool join' here"));
   EXPECT_THAT(b.release(c.while_alive()), HasSubstr("sending heartbeats"));
   EXPECT_THAT(store.commit({}).error, HasSubstr("waiting for the locks of c."));
-  EXPECT_THAT(a.attach(), HasSubstr("your own etcd, run 'vxs pool confirm'"));
+  EXPECT_THAT(a.attach(), AllOf(HasSubstr("'vxs pool join' for c"), Not(HasSubstr("--restored"))));
   join_all();
   sync_all();
   EXPECT_EQ(store.commit({}).error, "");
+}
+
+TEST_F(PoolLock, AdoptionNeverAdmitsAHostToTheClusterFromBeforeTheRestore) {
+  const FakeEtcd old = etcd;
+  etcd.restore(old, true);
+  ASSERT_EQ(b.adopt() + c.adopt(), "");
+  ASSERT_EQ(b.sync() + c.sync(), "");
+  EXPECT_THAT(b.attach(), HasSubstr("on a, and run 'vxs pool confirm --restored' there"));
+  ASSERT_EQ(b.release({.host = "a"}), "");
+  ASSERT_EQ(b.attach(), "");
+  ASSERT_EQ(c.sync(), "");
+
+  // Two old servers return. a has never left their cluster, and c has.
+  etcd = old;
+  for (Node* node : {&a, &c}) reboot_without_e3(*node);
+  EXPECT_THAT(a.adopt(), HasSubstr("has already joined"));
+  EXPECT_THAT(a.attach(), HasSubstr("not confirmed"));
+  EXPECT_THAT(c.adopt(), HasSubstr("is older than"));
+  EXPECT_THAT(c.attach(), HasSubstr("has not joined"));
+  EXPECT_EQ(holders(), "");
+
+  // This is the advice for an abandoned restore.
+  etcd.keys().erase(kGenerationKey);
+  EXPECT_EQ(c.adopt(), "");
+  EXPECT_THAT(c.attach(), HasSubstr("waiting for the locks of a, b."));
+}
+
+TEST_F(PoolLock, HostDoesNotReturnToTheOldClusterEvenBeforeItHasReported) {
+  const FakeEtcd old = etcd;
+  etcd.restore(old, true);
+  ASSERT_EQ(a.adopt(), "");
+  etcd = old;
+  EXPECT_THAT(a.adopt(), HasSubstr("is older than"));
+}
+
+TEST_F(PoolLock, WaitingHostNamesOnlyTheCommandsOfItsKindOfPool) {
+  (void)etcd.commit({.puts = {{member_key_name("c"), "etcd=no"}}});
+  const auto expect_advice = [this](const char* cause) {
+    EXPECT_THAT(a.attach(), AllOf(HasSubstr(cause), HasSubstr("confirm --restored"),
+                                  Not(ContainsRegex("pool (add|join)|vxenstored-etcd"))));
+    EXPECT_THAT(c.attach(),
+                AllOf(HasSubstr(cause), HasSubstr("pool join"), Not(HasSubstr("--restored"))));
+  };
+  for (Node* node : {&a, &c}) reboot_without_e3(*node);
+  expect_advice("no reply from etcd");
+  for (Node* node : {&a, &c}) node->link.replies->push_back({"", 3, 2, true});
+  expect_advice("another cluster replies");
+  etcd.restore(FakeEtcd(etcd), true);
+  expect_advice("has not joined");
+}
+
+TEST_F(PoolLock, EtcdMachineStaysRegisteredUntilItIsRemovedOrVotes) {
+  (void)etcd.commit({.puts = {{member_key_name("c"), "address=10.0.0.3 etcd=yes"}}});
+  EXPECT_EQ(read_pool_locks(etcd)->outside_etcd, std::set<std::string>{"c"});
+  etcd.members().push_back({4, "c"});
+  EXPECT_TRUE(read_pool_locks(etcd)->outside_etcd.empty());
 }
 
 TEST_F(PoolLock, RestoredPoolReleasesAllMissingMachinesTogetherAndWithoutAFence) {

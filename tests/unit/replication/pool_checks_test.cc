@@ -3,6 +3,7 @@
 
 #include <gmock/gmock.h>
 
+#include <cerrno>
 #include <filesystem>
 #include <fstream>
 #include <set>
@@ -64,8 +65,8 @@ class PoolChecks : public testing::Test {
       send_heartbeats();
       snapshot_.contents = pool_;
       snapshot_.etcd = etcd_;
-      if (is_cut_off_) snapshot_.contents = io_error("no reply");
-      if (is_cut_off_) snapshot_.etcd = io_error("no reply");
+      if (is_cut_off_ || !is_readable_) snapshot_.contents = io_error("no reply", error_code_);
+      if (is_cut_off_) snapshot_.etcd = io_error("no reply", error_code_);
       status_ = checker_.check(snapshot_, std::chrono::seconds(snapshot_.time - kStart));
     }
     std::string kinds;
@@ -89,13 +90,15 @@ class PoolChecks : public testing::Test {
     }
   }
   [[nodiscard]] std::string message() const { return status_.problems.at(0).message; }
+  [[nodiscard]] std::string advice() const { return status_.problems.at(0).advice; }
 
   PoolContents pool_;
   EtcdHealth etcd_;
   PoolSnapshot snapshot_;
   std::set<std::string> silent_;
   std::map<std::string, std::int64_t> skew_;
-  bool is_cut_off_ = false;
+  bool is_cut_off_ = false, is_readable_ = true;
+  int error_code_ = 0;
   PoolChecker checker_;
   client::PoolStatus status_;
 };
@@ -292,6 +295,67 @@ TEST_F(PoolChecks, EveryEtcdMemberCounts) {
   etcd_.alarms = {"CORRUPT"};
   etcd_.endpoint_conflict = "x";
   EXPECT_EQ(after(1), "etcd-alarm etcd-degraded etcd-degraded etcd-endpoint-conflict");
+}
+
+TEST_F(PoolChecks, LostQuorumIsOneProblemThatNamesTheRestore) {
+  is_readable_ = false;
+  error_code_ = ETIMEDOUT;
+  etcd_.alarms_error = "no reply";
+  for (const bool uses_own_etcd : {false, true}) {
+    snapshot_.uses_own_etcd = uses_own_etcd;
+    for (std::size_t voters = 1; voters <= 7; ++voters) {
+      for (std::size_t survivors = 0; survivors <= voters / 2; ++survivors) {
+        is_cut_off_ = survivors == 0;
+        etcd_.members.assign(voters, {.member = {.name = "dead"}, .error = "no reply"});
+        for (std::size_t i = 0; i < survivors; ++i)
+          etcd_.members[i] = {.member = {i, "alive"}, .error = "no leader", .is_running = true};
+        // Nothing has probed the links between several survivors.
+        EXPECT_THAT(after(1),
+                    testing::MatchesRegex("replication-no-quorum( etcd-peers-unchecked)*"));
+        EXPECT_THAT(advice(), HasSubstr("'Restore the pool'"));
+        EXPECT_THAT(advice(), testing::Not(testing::ContainsRegex("replace|remove")));
+        EXPECT_NE(advice().find("'vxs pool restore'") != std::string::npos, uses_own_etcd);
+      }
+    }
+  }
+}
+
+TEST_F(PoolChecks, OtherOutagesDoNotSuggestARestore) {
+  etcd_.members[1].error = etcd_.members[2].error = "firewall";
+  EXPECT_EQ(after(2), "etcd-degraded etcd-degraded");
+  is_readable_ = false;
+  error_code_ = EACCES;
+  EXPECT_EQ(after(1), "pool-check-failed etcd-degraded etcd-degraded");
+  error_code_ = ETIMEDOUT;
+  snapshot_.own_report.certificate_expiry = kStart;
+  EXPECT_EQ(after(1), "pool-check-failed certificate-expiring etcd-degraded etcd-degraded");
+  snapshot_.own_report.certificate_expiry = 0;
+  etcd_.members[1].error.clear();
+  EXPECT_EQ(after(1), "pool-check-failed etcd-degraded");
+}
+
+TEST_F(PoolChecks, MissingEtcdMachineIsAnnouncedBeforeTheNextPowerCut) {
+  const auto warns =
+      testing::ContainsRegex("'vxs pool confirm' after the next power cut.*remove c'");
+  etcd_.members[2].error = "no reply";
+  EXPECT_EQ(after(2), "etcd-degraded");
+  EXPECT_THAT(advice(), warns);
+  snapshot_.uses_own_etcd = true;
+  EXPECT_EQ(after(1), "etcd-degraded");
+  EXPECT_THAT(advice(), testing::ContainsRegex("next power cut.*'etcdctl member remove 0'"));
+  etcd_.members[2].is_running = true;
+  EXPECT_EQ(after(1), "etcd-degraded");
+  EXPECT_THAT(advice(), testing::Not(HasSubstr("remove")));
+  etcd_.members[2].error.clear();
+
+  // After a restore, c is first awaited, then released, and then removed.
+  pool_.locks.outside_etcd = pool_.locks.awaited = {"c"};
+  EXPECT_EQ(after(1), "");
+  pool_.locks.awaited.clear();
+  EXPECT_EQ(after(1), "etcd-degraded");
+  EXPECT_THAT(advice(), warns);
+  pool_.locks.outside_etcd.clear();
+  EXPECT_EQ(after(1), "");
 }
 
 TEST_F(PoolChecks, MissingEvidenceIsAProblem) {

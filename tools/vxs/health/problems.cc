@@ -590,6 +590,11 @@ class ProblemFinder {
           "Check that the replicator is running, and see its log: 'systemctl status "
           "vxenstored-replicate vxenstored-ha'.");
     } else if (!etcd.empty() && etcd != client::ReplicatorStatus::kEtcdOk) {
+      const auto is_same = [](const client::PoolProblem& problem) {
+        return problem.kind.name == "replication-no-quorum";
+      };
+      // The pool's checks know the cause and the remedy.
+      if (health_.pool && std::ranges::any_of(health_.pool->problems, is_same)) return;
       add("replication-no-quorum", fmt::format("Replication to etcd has stopped: {}.", etcd),
           "Disks cannot be locked and requests to an HA store fail until etcd has a quorum again. "
           "Run 'vxs pool status'.");

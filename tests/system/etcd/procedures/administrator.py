@@ -321,7 +321,7 @@ class Administrator:
             case ["vxs", "pool", "release", *_, "--already-fenced"]:
                 return [partial(self._release, advice)] if dead == named else []
             case ["vxs", "pool", "confirm"] if "not confirmed" not in message:
-                return []  # This applies to an external etcd.
+                return []  # This only announces the next power cut.
             case ["vxs", "pool", "confirm"]:
                 confirm = partial(self._pursue, here, partial(self.hosts[here].run, advice), True)
                 return [confirm] if model.cluster_of[here] is model.cluster and here in model.cluster.members else []
