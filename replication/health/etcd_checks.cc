@@ -127,10 +127,6 @@ void check_etcd_space(const EtcdHealth& etcd, client::PoolStatus& status) {
 
 }  // namespace
 
-std::string etcd_member_label(const EtcdMember& member) {
-  return "etcd member " + (member.name.empty() ? fmt::format("{:x}", member.id) : member.name);
-}
-
 const char* etcd_log_advice(const PoolSnapshot& snapshot) {
   return snapshot.uses_own_etcd ? "Check the network and etcd's log"
                                 : "Check the network and 'journalctl -u vxenstored-etcd'";

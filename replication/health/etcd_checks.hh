@@ -17,7 +17,4 @@ void check_etcd(const PoolSnapshot& snapshot, client::PoolStatus& status);
 /// Returns the advice for an etcd member that does not work, without a full stop.
 [[nodiscard]] const char* etcd_log_advice(const PoolSnapshot& snapshot);
 
-/// Returns "etcd member host-a", with the ID in place of the name if it has never started.
-[[nodiscard]] std::string etcd_member_label(const EtcdMember& member);
-
 }  // namespace vxs::replication

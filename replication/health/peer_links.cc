@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "replication/etcd/fields.hh"
-#include "replication/health/etcd_checks.hh"
 #include "replication/locks/heartbeat.hh"
 
 namespace vxs::replication {
@@ -77,6 +76,10 @@ std::optional<Transaction> peer_report_update(const PeerReports& published,
   return Transaction{.puts = {{lock_reports_request(machine).from + std::string(kPeerReportName),
                                fmt::format("time={} open={} closed={}", report.time,
                                            fmt::join(open, ","), fmt::join(closed, ","))}}};
+}
+
+std::string etcd_member_label(const EtcdMember& member) {
+  return "etcd member " + (member.name.empty() ? fmt::format("{:x}", member.id) : member.name);
 }
 
 void check_peer_links(const EtcdHealth& etcd, const PeerReports& reports, std::int64_t now,

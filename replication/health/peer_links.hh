@@ -30,6 +30,9 @@ using PeerReports = std::map<std::string, PeerReport>;  ///< by machine
                                                             const std::string& machine,
                                                             const PeerReport& report);
 
+/// Returns "etcd member host-a", with the ID in place of the name if it has never started.
+[[nodiscard]] std::string etcd_member_label(const EtcdMember& member);
+
 /// Adds the closed links between running members to `status`, and those without a recent probe.
 void check_peer_links(const EtcdHealth& etcd, const PeerReports& reports, std::int64_t now,
                       client::PoolStatus& status);
