@@ -13,7 +13,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 BASH = os.environ.get("VXS_BASH")
 SCRIPTS = [ROOT / "tools/vxs/completion/vxs"] + [
-    path for pattern in ("systemd/*", "replication/locks/block-pool", "tools/packaging/vxenstored-*")
+    path for pattern in ("systemd/*", "replication/locks/*", "tools/packaging/vxenstored-*")
     for path in ROOT.glob(pattern) if path.is_file() and re.match(rb"#!.*sh\n", path.read_bytes())]
 # Patterns, each with an example.
 UNSUPPORTED = {

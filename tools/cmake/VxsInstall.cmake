@@ -19,6 +19,8 @@ if(TARGET vxenstored-replicate)
     FILES_MATCHING PATTERN "*.py" PATTERN __pycache__ EXCLUDE)
   install(PROGRAMS replication/locks/block-pool
     DESTINATION ${CMAKE_INSTALL_FULL_SYSCONFDIR}/xen/scripts)
+  # Pacemaker searches only /usr/lib/ocf.
+  install(PROGRAMS replication/locks/Xen DESTINATION lib/ocf/resource.d/vxenstored)
 endif()
 # Optional static replacements for the programs above.
 if(TARGET static_programs)

@@ -65,12 +65,15 @@ Requires: git-core >= 2.18
 Requires: /usr/bin/openssl
 Requires: python3 >= 3.11
 Recommends: etcd
+Suggests: pacemaker
+Suggests: resource-agents
 
 %description replicate
 Publishes each host's VM list in etcd and copies its history to other hosts,
 so that the last changes on a failed host can be inspected from any machine.
 It can also serve a highly available store with automatic failover between
-hosts, and keep each disk writable on one host only.
+hosts, and keep each disk writable on one host only. A resource agent lets
+Pacemaker restart the VMs of a failed host.
 
 %prep
 %autosetup
@@ -144,6 +147,7 @@ fi
 %{_mandir}/man8/vxs-pool-setup.8*
 %{_sbindir}/vxenstored-{copy,replicate}
 %config(noreplace) %{_sysconfdir}/xen/scripts/block-pool
+%{_prefix}/lib/ocf/resource.d/vxenstored/
 %{_prefix}/lib/systemd/system/vxenstored-ha*
 %{_prefix}/lib/systemd/system/vxenstored-replicate*
 %{_prefix}/lib/vxenstored/vxenstored-replicate-wait
