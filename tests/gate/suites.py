@@ -35,7 +35,7 @@ SUITES = [
     # It installs the packages of all suites, because concurrent runs of apt fail.
     Suite("tools", "platform", 2, BOTH, "Install the compilers, emulators and other tools",
           """for list in {build,optional,analysis,replication,web,xen,host,arm64_xen}_packages \
-               {static,package,rpm,release}_packages; do
+               {static,package,rpm,release,pacemaker}_packages; do
                list+='[@]'
                wanted+=("${!list}")
              done
@@ -128,6 +128,9 @@ SUITES = [
     Suite("pool-setup", "platform", 19, WAITS, "Follow the pool guide with failures and kills, on etcd 3.4",
           "use_old_release; /usr/bin/python3 tests/system/etcd/pool_guide_test.py Failures Variants Interruptions",
           needs=("old-release",)),
+    Suite("pacemaker", "platform", 10, ONE, "Restart a failed host's VMs with real Pacemaker, and refuse to",
+          """part /usr/bin/python3 tests/system/etcd/pacemaker_test.py
+             part VXS_STOCK_AGENT=1 python3 tests/integration/replication/resource_agent_test.py Names"""),
     Suite("etcd-3.5", "platform", 31, WAITS, "Run the replication tests and the whole pool guide on etcd 3.5",
           """use_old_release
              part tests/system/etcd/with-etcd-3.5 replication_system_test

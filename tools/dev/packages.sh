@@ -56,6 +56,9 @@ grpc_packages=(libgrpc++-dev protobuf-compiler-grpc)
 # For all its tests too. Debian's etcd-server starts a service; provide_etcd avoids that.
 replication_packages=("${grpc_packages[@]}" libssl-dev etcd-server etcd-client openssl)
 
+# For `tests/long pacemaker`.
+pacemaker_packages=(corosync crmsh pacemaker pacemaker-cli-utils resource-agents)
+
 # For the web UI tests: a browser, its driver, and xz for the recordings.
 web_packages=(chromium fonts-dejavu-core xz-utils "${node_packages[@]}")
 

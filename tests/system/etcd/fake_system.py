@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -S
-"""Stands in for apt, scp and systemctl on the machines of pool_guide_test.py.
+"""Stands in for apt, scp and systemctl on the machines of machines.py.
 
 The name of the symbolic link selects the program. Services are started as their real unit files
 specify, including the user, but without the sandbox, which `tests/long units` covers.
@@ -32,9 +32,9 @@ def start(unit):
     lines = assignments(text.replace("%p", unit).replace("%H", socket.gethostname()))
     settings, environment = dict(lines), dict(os.environ)
     environment.update(value.split("=", 1) for key, value in lines if key == "Environment")
-    if "EnvironmentFile" in settings:
-        environment.update(assignments(pathlib.Path(settings["EnvironmentFile"].lstrip("-")).read_text()))
     for key, value in lines:
+        if key == "EnvironmentFile" and (value[0] != "-" or os.path.exists(value[1:])):
+            environment.update(assignments(pathlib.Path(value.lstrip("-")).read_text()))
         if parent := {"RuntimeDirectory": "/run", "StateDirectory": "/var/lib"}.get(key):
             for name in value.split():
                 os.makedirs(f"{parent}/{name}", exist_ok=True)
@@ -88,9 +88,17 @@ def main():
             os.mkdir("/var/lib/etcd", 0o700)
             shutil.chown("/var/lib/etcd", "etcd", "etcd")
             start("etcd")
+        case ["apt", "install", "corosync", "crmsh", "fence-agents", "pacemaker", "pacemaker-cli-utils"]:
+            os.mkdir("/var/lib/corosync")
+            subprocess.run("install -d -o hacluster -g haclient /var/lib/pacemaker /var/lib/pacemaker/cib "
+                           "/var/lib/pacemaker/pengine /var/log/pacemaker".split(), check=True)
+            for unit in ("corosync", "pacemaker"):
+                (ENABLED / unit).mkdir(parents=True)
         case ["scp", *files, target]:
+            host, path = target.split(":")
             for file in files:
-                shutil.copy(file, pathlib.Path.home().parent / target.rstrip(":"))
+                # Machine keeps /etc in ~/.etc.
+                shutil.copy(file, pathlib.Path.home().parent / host / path.replace("/etc", ".etc", 1))
         case ["systemctl", "enable", "--now", unit]:
             (ENABLED / unit).mkdir(parents=True, exist_ok=True)
             start(unit)

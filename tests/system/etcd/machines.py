@@ -28,7 +28,7 @@ class Machine:
         self.home = directory / name
         self.home.mkdir()
         self.name, self.address = name, address
-        subprocess.run("cp -a /etc .etc && rm -rf .etc/etcd .etc/vxenstored && mkdir -m 755 .lib",
+        subprocess.run("cp -a /etc .etc && rm -rf .etc/etcd .etc/vxenstored && mkdir -m 755 .lib .log",
                        shell=True, cwd=self.home, check=True)
         path = [directory / "bin", build / "daemon", build / "replication", build / "tools",
                 os.path.dirname(shutil.which("etcd"))]
@@ -38,7 +38,7 @@ class Machine:
         self.power_on()
 
     def power_on(self):
-        """Keeps /etc and /var/lib from the previous boot, and starts the enabled units."""
+        """Keeps /etc, /var/lib and /var/log from the previous boot, and starts the enabled units."""
         name, address, directory = self.name, self.address, self.home.parent
         (self.home / ".boot").write_text(f"{uuid.uuid4()}\n")
         self.process = subprocess.Popen(
@@ -47,6 +47,7 @@ class Machine:
              mount --bind {self.home}/.etc /etc
              mount -t tmpfs -o mode=755 tmpfs /run
              mount --bind {self.home}/.lib /var/lib
+             mount --bind {self.home}/.log /var/log
              mount --bind {self.home}/.boot /proc/sys/kernel/random/boot_id
              mkdir -p /etc/vxenstored/disks /run/xenstored
              echo ready
@@ -69,7 +70,8 @@ class Machine:
 
     def run(self, script):
         """Runs a script. Exported variables persist, as in one shell session."""
-        session = 'cd; touch .session; . ./.session; trap "export -p >~/.session" EXIT\n'
+        # The rename allows concurrent scripts.
+        session = 'cd; touch .session; . ./.session; trap "export -p >~/.$$; /bin/mv ~/.$$ ~/.session" EXIT\n'
         try:
             return subprocess.run(
                 ["nsenter", "--target", str(self.process.pid), "--mount", "--net", "--uts", "bash", "-ec",
