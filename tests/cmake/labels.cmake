@@ -9,7 +9,7 @@ function(vxs_test_labels variable test tier)
     gate preserved_checkers_test quickstart_setup support_integration_test
     # Further attacks, faults and workloads.
     "abuse_test.(Guests/Flood|History|HistoryQuota|MinimalJournal)"
-    allocation_failures
+    allocation_failures resource_agent_mutations
     "app_crash_test.(FullDisk|FullTraceDisk)"
     "fuzz_replay_.*" corpus_handover_test
     "kill_soak_(all|all_on_disk|daemon|guests_load|load|points_ha)"

@@ -130,7 +130,7 @@ SUITES = [
           needs=("old-release",)),
     Suite("pacemaker", "platform", 10, ONE, "Restart a failed host's VMs with real Pacemaker, and refuse to",
           """part /usr/bin/python3 tests/system/etcd/pacemaker_test.py
-             part VXS_STOCK_AGENT=1 python3 tests/integration/replication/resource_agent_test.py Names"""),
+             part python3 tests/integration/replication/resource_agent_test.py Names"""),
     Suite("etcd-3.5", "platform", 31, WAITS, "Run the replication tests and the whole pool guide on etcd 3.5",
           """use_old_release
              part tests/system/etcd/with-etcd-3.5 replication_system_test

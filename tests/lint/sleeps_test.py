@@ -32,6 +32,7 @@ OWN_FIXTURES = {
     "mutants/workspace.py": {"Daemon"},  # the linker has an option of the same name
     "system/etcd/fake_system.py": {"wait_until"},
     "system/etcd/machines.py": {"Daemon", "wait_until"},
+    "system/etcd/pacemaker_test.py": {"wait_until"},
     "system/etcd/pool_upgrade_test.py": {"Daemon"},
     "system/etcd/procedures/administrator.py": {"wait_until"},
 }

@@ -20,3 +20,9 @@ foreach(suite Following Holders Limits Faults Crashes Random)
     PYTHON follow_test.py ${suite}
     RUNS copy-driver simulated_host)
 endforeach()
+
+# The Pacemaker agent, with stubs.
+foreach(suite Start Names Mutations)
+  string(TOLOWER ${suite} name)
+  vxs_add_test(resource_agent_${name} PYTHON resource_agent_test.py ${suite})
+endforeach()

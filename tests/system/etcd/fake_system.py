@@ -91,7 +91,8 @@ def main():
         case ["apt", "install", "corosync", "crmsh", "fence-agents", "pacemaker", "pacemaker-cli-utils"]:
             os.mkdir("/var/lib/corosync")
             subprocess.run("install -d -o hacluster -g haclient /var/lib/pacemaker /var/lib/pacemaker/cib "
-                           "/var/lib/pacemaker/pengine /var/log/pacemaker".split(), check=True)
+                           "/var/lib/pacemaker/cores /var/lib/pacemaker/pengine /var/log/crmsh "
+                           "/var/log/pacemaker".split(), check=True)
             for unit in ("corosync", "pacemaker"):
                 (ENABLED / unit).mkdir(parents=True)
         case ["scp", *files, target]:
