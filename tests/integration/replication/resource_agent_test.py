@@ -79,8 +79,8 @@ def history(*events, status=0):
                     f'origin="host-a" status="{result}" delegate="host-b" completed="2027-01-04 11:41:07Z"/>\n'
                     for action, result in map(str.split, events))
     return prints('<pacemaker-result api-version="2.25" request="stonith_admin --history host-c --verbose '
-                  f'--output-as xml">\n  <history>\n{lines}  </history>\n  <status code="0" message="OK"/>\n'
-                  "</pacemaker-result>", status)
+                  f'--output-as xml">\n  <list name="fencing history" count="{len(events)}">\n{lines}  </list>\n'
+                  '  <status code="0" message="OK"/>\n</pacemaker-result>', status)
 
 
 def nodes(last, status=0):
