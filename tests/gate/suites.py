@@ -128,7 +128,7 @@ SUITES = [
     Suite("pool-setup", "platform", 19, WAITS, "Follow the pool guide with failures and kills, on etcd 3.4",
           "use_old_release; /usr/bin/python3 tests/system/etcd/pool_guide_test.py Failures Variants Interruptions",
           needs=("old-release",)),
-    Suite("pacemaker", "platform", 10, ONE, "Restart a failed host's VMs with real Pacemaker, and refuse to",
+    Suite("pacemaker", "platform", 12, ONE, "Test the resource agent with real Pacemaker, while hosts fail",
           """part /usr/bin/python3 tests/system/etcd/pacemaker_test.py
              part python3 tests/integration/replication/resource_agent_test.py Names"""),
     Suite("etcd-3.5", "platform", 31, WAITS, "Run the replication tests and the whole pool guide on etcd 3.5",

@@ -42,7 +42,9 @@ case "${0##*/} $*" in
   "vxs pool release "*)
     record "release $3"
     [ "$4 $5 $6" = "--fence-timeout 90s --fence" ] || exit 2
+    echo "Checking that $3 sends no heartbeats"
     reply silence
+    echo "Fencing $3"
     cp -r "$STATE/later/." "$STATE/replies"
     sh -c "${7//'{host}'/$3}" || { echo "the fence command exited with status $?" && exit 1; }
     record "released $3"
@@ -171,7 +173,8 @@ class Start(AgentTest):
                 self.expect_release(replies=replies)
 
     def test_failed_fence_releases_nothing(self):
-        self.expect_refusal("fence command exited", ["release host-c", FENCE], replies={"fence": "return 1"})
+        self.expect_refusal("web1 stays locked by host-c: the fence command exited", ["release host-c", FENCE],
+                            replies={"fence": "return 1"})
 
     def test_host_with_heartbeats_is_not_fenced(self):
         self.expect_refusal("sending heartbeats", ["release host-c"],

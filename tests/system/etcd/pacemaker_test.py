@@ -48,7 +48,7 @@ SWITCH_METADATA = "".join([
     "</actions></resource-agent>"])
 # The test machine may be overloaded, and corosync must not change its scheduler or its cgroups.
 TOLERANT_COROSYNC = r"""sed -i 's/^totem {/&\n  token: 5000/' /etc/corosync/corosync.conf
-    printf 'system {\n sched_rr: no\n priority: max\n move_to_root_cgroup: no\n}\n' >>/etc/corosync/corosync.conf
+    printf 'system {\n sched_rr: no\n move_to_root_cgroup: no\n}\n' >>/etc/corosync/corosync.conf
 """
 
 
