@@ -142,6 +142,8 @@ class Cluster(unittest.TestCase):
             self.addCleanup(subprocess.run, ["umount", "--lazy", target], check=True)
         server = socketserver.ThreadingUnixStreamServer(CONTROL, lambda client, *_: self.serve(client))
         server.daemon_threads = True
+        # The controller reads the metadata of the switch as the user hacluster.
+        os.chmod(CONTROL, 0o666)
         self.addCleanup(os.unlink, CONTROL)
         self.addCleanup(server.server_close)
         threading.Thread(target=server.serve_forever, daemon=True).start()
