@@ -172,6 +172,9 @@ class Start(AgentTest):
                 self.setUp()
                 self.expect_release(replies=replies)
 
+    def test_fencing_disabled_by_its_new_name(self):
+        self.expect_refusal("fencing is disabled", [], replies={"fencing-enabled": prints("false")})
+
     def test_failed_fence_releases_nothing(self):
         self.expect_refusal("web1 stays locked by host-c: the fence command exited", ["release host-c", FENCE],
                             replies={"fence": "return 1"})
@@ -296,6 +299,7 @@ class Mutations(unittest.TestCase):
         for test, original, replacement in (
                 ("rejoined", 'check_lost "$1" || return', ""),
                 ("rejoined_just_before_the_fence", 'check_lost "$2" || exit', ""),
+                ("fencing_disabled_by_its_new_name", "option fencing-enabled", "option other"),
                 ("only_unfenced", "(off|reboot)", ".*"),
                 ("release_follows_a_fresh_fence", "exec stonith_admin", "exec true"),
                 ("release_follows_a_fresh_fence", "--reboot", "--fence"),

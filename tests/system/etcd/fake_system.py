@@ -88,7 +88,7 @@ def main():
             os.mkdir("/var/lib/etcd", 0o700)
             shutil.chown("/var/lib/etcd", "etcd", "etcd")
             start("etcd")
-        case ["apt", "install", "corosync", "crmsh", "fence-agents", "pacemaker", "pacemaker-cli-utils"]:
+        case ["apt", "install", "corosync", "crmsh", "fence-agents", "ipmitool", "pacemaker", "pacemaker-cli-utils"]:
             os.mkdir("/var/lib/corosync")
             subprocess.run("install -d -o hacluster -g haclient /var/lib/pacemaker /var/lib/pacemaker/cib "
                            "/var/lib/pacemaker/cores /var/lib/pacemaker/pengine /var/log/crmsh "
