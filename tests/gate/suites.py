@@ -28,8 +28,9 @@ def on_pool(scenarios):
 
 POOL_START = ["boot", "install", "create", "start"]
 POOL_STORAGE = ["ha-store", "lvm", "post-mortem", "save"]
+POOL_FAILOVER = ["pacemaker", "failover"]
 POOL_REST = sorted({path.stem for path in (ROOT / "tests/system/host/pool-scenarios").glob("*.sh")}
-                   - {*POOL_START, *POOL_STORAGE})
+                   - {*POOL_START, *POOL_STORAGE, *POOL_FAILOVER})
 
 SUITES = [
     # It installs the packages of all suites, because concurrent runs of apt fail.
@@ -61,6 +62,8 @@ SUITES = [
           on_pool(["--resume", *POOL_REST]), needs=("pool",), locks="hosts-12"),
     Suite("pool-storage", "platform", 35, BOTH, "In that pool, test the HA store, LVM, a save and a post-mortem",
           on_pool(["--resume", *POOL_STORAGE]), needs=("pool",), locks="hosts-12"),
+    Suite("pool-failover", "platform", 15, BOTH, "In that pool, migrate and restart a VM through Pacemaker",
+          on_pool(["--resume", *POOL_FAILOVER]), needs=("pool",), locks="hosts-12"),
     Suite("load", "soak", 20, ALONE, "Run the default tests under CPU and disk load (runs: {})",
           """unset VXS_SEED
              VXS_QUICK=1 tests/under_load $size "$build" -L '^(default|pool)$'""", 1),

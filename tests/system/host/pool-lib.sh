@@ -58,6 +58,10 @@ locks_are() {
 offer() { mkdir -p /run/offer && mv "$@" /run/offer && busybox httpd -h /run/offer; } # FILE...
 download() { busybox wget -q "http://$(address "$1")/$2"; }                           # HOST FILE
 
+# ---- Pacemaker ----
+
+is_started() { prints "\\* $1 \\([^)]*\\): Started $2 " crm_mon --one-shot; } # RESOURCE HOST
+
 # ---- The histories ----
 
 # A query would fetch the latest changes itself, and so would not test the holders.
@@ -77,4 +81,8 @@ diagnose() {
   vxs pool locks
   vxs pool copies
   vxs pool status
+  if systemctl is-active --quiet pacemaker; then
+    journalctl --boot --unit pacemaker --lines 60 --output short-monotonic --no-hostname
+    crm_mon --one-shot --inactive --failcounts --fence-history=3
+  fi
 }
