@@ -96,6 +96,7 @@ echo "the guest has booted: $(($(date +%s) - $(</run/power-lost))) s after the p
 check 'it reads what it wrote on the dead host' guest_reads second
 check 'this host holds the lock' locks_are 'host-a running'
 check 'the release is in the history' within 30 has_release host-a 'host=host-b vm=web1 disk=wwid-'
+check 'it names the fence' prints 'fenced=fence-command' vxs log -p /tool/vxenstored/forced-release
 check 'Pacemaker reports the VM as started' within 60 is_started web1 host-a
 status=$(crm_mon --one-shot --failcounts --fence-history=3)
 echo "$status"
