@@ -1,6 +1,6 @@
 # vxs works in the Xenstore domain, and in dom0 it reports where the daemon runs. The daemon does
 # not try to attach a ring for its own domain.
-# checks: guest status no-retries log why uuid watches own-domain dom0-status dom0-log
+# checks: guest status no-retries log why uuid watches own-domain dom0-status dom0-vms
 # shellcheck shell=dash disable=SC1091
 . /vxs/store-domain.sh
 
