@@ -302,7 +302,7 @@ class Mutations(unittest.TestCase):
                 ("fencing_disabled_by_its_new_name", "option fencing-enabled", "option other"),
                 ("only_unfenced", "(off|reboot)", ".*"),
                 ("release_follows_a_fresh_fence", "exec stonith_admin", "exec true"),
-                ("release_follows_a_fresh_fence", "--reboot", "--fence"),
+                ("release_follows_a_fresh_fence", '--reboot "$2"', '--fence "$2"'),
                 ("release_follows_a_fresh_fence", "--tag vxenstored", "--tag vxenstored --tolerance 300"),
                 ("failed_fence_releases_nothing", 'exec stonith_admin --reboot "$2" --tag vxenstored',
                  'stonith_admin --reboot "$2" --tag vxenstored || true'),
