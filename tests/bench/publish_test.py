@@ -30,8 +30,7 @@ class Publish(unittest.TestCase):
             readme, page, details = ((root / name).read_text() for name in DOCUMENTS)
         write = re.search(r"\| Latency of a write( \| \S+ µs\S*){3} \|", page)
         self.assertIn(write[0], readme)
-        figures = page.partition("\n## ")[0]  # The other sections are not the benchmark's.
-        self.assertLessEqual(len(figures.splitlines()), 45)
+        self.assertLessEqual(len(page.splitlines()), 45)
         self.assertIn("`c-vm-start-0`", details)
         self.assertNotIn("not measured", details)
         for text in (page, details):

@@ -27,6 +27,9 @@ std::optional<ResourceUsage> read_resource_usage(pid_t pid) {
   }
   std::ifstream maps(root + "/maps");
   for (std::string line; std::getline(maps, line);) {
+#ifdef VXS_ASAN  // Its heap, from 0x600000000000, has mappings for each size class that is in use.
+    if (line.find('-') == 12 && line >= "60" && line < "65") continue;
+#endif
     const bool is_session = line.find("vxenstored-wire-area") != std::string::npos;
     count(is_session ? usage.session_mappings : usage.mappings, line);
   }

@@ -21,13 +21,7 @@ using support::zstrings;
 // Each full check samples a recently started daemon. Once its history writer has caught up and
 // freed its buffers, it must use about the same resources as the first daemon.
 constexpr milliseconds kHistorySettleTime{1500};
-#ifdef VXS_ASAN  // Its allocator adds mappings for each size class that a process happens to use.
-constexpr std::int64_t kMappingSlack = 128;
-#else
-constexpr std::int64_t kMappingSlack = 16;
-#endif
-constexpr ResourceUsage kDaemonSlack{
-    .descriptors = 4, .mappings = kMappingSlack, .resident_kb = 12 << 10};
+constexpr ResourceUsage kDaemonSlack{.descriptors = 4, .mappings = 16, .resident_kb = 12 << 10};
 constexpr ResourceUsage kSupervisorSlack{.descriptors = 4, .mappings = 8, .resident_kb = 2 << 10};
 
 std::string call_or_throw(WireClient& client, std::uint32_t type, const std::string& payload) {
