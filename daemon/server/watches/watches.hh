@@ -35,7 +35,6 @@ class Watches {
   void remove(const store::Watch& watch);
 
   [[nodiscard]] std::size_t size() const noexcept { return index_.size(); }
-  [[nodiscard]] std::size_t bytes() const noexcept { return index_.bytes(); }
   /// Returns the number of permission checks so far (D8). Each fired path takes one check per
   /// connection and watched path, regardless of how many watches the connection has on that path.
   [[nodiscard]] std::uint64_t permission_checks() const noexcept { return permission_checks_; }
