@@ -54,6 +54,7 @@ enum class Theme : std::uint8_t {
   kPressure,
   kDomains,
   kLimits,
+  kQuotas,
 };
 
 /// The choices of one step. Make at most one in an expression whose order of evaluation is
@@ -85,7 +86,7 @@ class Steps {
   Steps(Host& host, Choices style) : host_(host) {
     using enum Theme;
     theme_ = style.of({kNone, kNone, kMerges, kMerges, kMerges, kDirectories, kWatches, kWatches,
-                       kCrashes, kCrashes, kPressure, kDomains, kLimits});
+                       kCrashes, kCrashes, kPressure, kDomains, kLimits, kQuotas});
     root_ = style.of<string>({"/shared", "/shared", "/shared/d", home_of(1) + "/data",
                               home_of(1) + "/data", "/shared/" + string(260, 'r')});
     stem_ = style.of({"a", "a", "abcdefg", "abcdefgh"});
@@ -109,15 +110,19 @@ class Steps {
       if (pick_.one_in(3)) set_quota();
       if (theme_ != Theme::kNone && pick_.one_in(2)) wrap_ring();
     }
+    if (theme_ != Theme::kNone && pick_.one_in(2))
+      create(root_, strings({pick_.of({"b0", "b1"}), 'b' + to_string(any_guest())}));
     host_.settle();
   }
 
   void run(Choices choices) {
     pick_ = choices;
     const Action action = choose_action();
-    // Steps often involve the same client as the previous one.
-    if (const unsigned index = pick_.below(kClients + 3); index < kClients) select(index);
+    // Steps often involve the same client as the previous one, or dom1, whose nodes themes use.
+    if (const unsigned index = pick_.below(kClients + 5); index < kClients + 2)
+      select(index < kClients ? index : 1);
     const unsigned pace = pick_.below(8);
+    if (theme_ != Theme::kNone && pick_.one_in(8)) change_focus();
     (this->*action)();
     if (pace < 5) host_.settle();
     if (pace == 5) host_.iterate();
@@ -134,6 +139,10 @@ class Steps {
                 &S::merge,          &S::write,    &S::write, &S::use_tree,
                 &S::race_names,     &S::use_tree, &S::merge, &S::start_transaction,
                 &S::end_transaction};
+      case Theme::kQuotas:
+        return {&S::merge_at_quota, &S::merge_at_quota, &S::merge_at_quota,
+                &S::merge,          &S::tighten_quota,  &S::use_tree,
+                &S::use_tree,       &S::watch,          &S::reload};
       case Theme::kDirectories:
         return {&S::grow,
                 &S::grow,
@@ -148,13 +157,14 @@ class Steps {
                 &S::end_transaction,
                 &S::reload};
       case Theme::kWatches:
-        return {&S::watch, &S::watch,   &S::watch,  &S::unwatch,   &S::write,
-                &S::write, &S::remove,  &S::remove, &S::grant,     &S::set_permissions,
-                &S::merge, &S::hang_up, &S::reload, &S::watch_many};
+        return {&S::watch,  &S::watch,      &S::watch, &S::unwatch,         &S::write, &S::write,
+                &S::remove, &S::remove,     &S::grant, &S::set_permissions, &S::merge, &S::hang_up,
+                &S::reload, &S::watch_many, &S::merge, &S::watch_focus,     &S::merge};
       case Theme::kCrashes:
-        return {&S::crash_at,     &S::crash_at, &S::crash_at, &S::crash_at, &S::crash_at,
-                &S::reload,       &S::merge,    &S::use_tree, &S::watch,    &S::start_transaction,
-                &S::change_speed, &S::wrap_ring};
+        return {
+            &S::crash_at,     &S::crash_at,  &S::crash_at,   &S::crash_at, &S::crash_at,
+            &S::reload,       &S::merge,     &S::use_tree,   &S::watch,    &S::start_transaction,
+            &S::change_speed, &S::wrap_ring, &S::watch_focus};
       case Theme::kPressure:
         return {&S::stall,       &S::flood, &S::flood,   &S::change_speed, &S::watch,
                 &S::write,       &S::wait,  &S::trickle, &S::reconnect,    &S::crowd_journal,
@@ -171,6 +181,8 @@ class Steps {
                 &S::use_tree,
                 &S::use_tree,
                 &S::watch_domains,
+                &S::merge,
+                &S::merge,
                 &S::merge,
                 &S::reload};
       default:
@@ -276,9 +288,15 @@ class Steps {
     return text;
   }
 
+  /// Often limits dense_path() to very few nodes, so that long sequences of requests use them all.
+  void change_focus() {
+    focus_.resize(pick_.of({0U, 0U, 2U, 3U, 3U, 4U}));
+    for (unsigned& choice : focus_) choice = pick_.below(16);
+  }
+
   /// One of a few nodes whose names share prefixes.
   string dense_path() {
-    const unsigned choice = pick_.below(16);
+    const unsigned choice = focus_.empty() ? pick_.below(16) : focus_[pick_.below(focus_.size())];
     if (choice == 15) return root_;
     if (choice == 14) return root_ + '/' + colliding_names()[pick_.below(2)];
     static constexpr const char* kEndings[] = {"",  "",  "",    "/k",  "/k", "/k/k", "/kk",
@@ -385,6 +403,15 @@ class Steps {
     if (watches.empty() || pick_.one_in(4)) return send(kUnwatch, strings({path(), "t"}));
     const Watch& chosen = watches[pick_.below(watches.size())];
     send(kUnwatch, strings({chosen.path, chosen.token}));
+  }
+
+  /// Creates some nodes of the theme, and watches them or their neighbours.
+  void watch_focus() {
+    if (!spend(3)) return;
+    for (unsigned i = 0; i < 3; ++i) {
+      send_dense(kWrite, 0);
+      client().send(kWatch, strings({as_sent(dense_path()), "f"}));
+    }
   }
 
   /// Adds many watches. One commit then fires them, perhaps beyond the budget for its events.
@@ -577,6 +604,7 @@ class Steps {
     return pick_.of({kWrite, kWrite, kWrite, kMkdir, kRm, kRm, kSetPerms});
   }
   MessageType any_read() {
+    if (theme_ == Theme::kDomains && pick_.one_in(2)) return kGetPerms;
     return pick_.of({kRead, kRead, kRead, kDirectory, kDirectory, kGetPerms, kDirectoryPart});
   }
 
@@ -595,14 +623,15 @@ class Steps {
   void disturb() {
     const unsigned owner = index_;
     host_.settle();
-    select(pick_.of({kToolstack, kToolstack + 1, kToolstack + 1, any_guest()}));
+    select(pick_.of({kToolstack, kToolstack + 1, kToolstack + 1, any_guest(), owner}));
     const TxId id = pick_.one_in(6) ? open_transaction() : 0;
     for (unsigned count = pick_.of({0U, 1U, 1U, 1U, 2U, 3U}); count > 0; --count)
       send_dense(any_change(), id);
     if (id != 0) client().send(kTransactionEnd, strings({"T"}), id);
     host_.settle();
     if (pick_.one_in(8)) host_.pass_time(6'000'000);
-    if (pick_.one_in(16)) reload();
+    if (pick_.one_in(theme_ == Theme::kCrashes || theme_ == Theme::kQuotas ? 4 : 16)) reload();
+    if (pick_.one_in(theme_ == Theme::kDomains ? 2 : 24)) replace_guest();
     if (pick_.one_in(2)) host_.iterate();
     select(owner);
   }
@@ -611,7 +640,24 @@ class Steps {
   /// has a single cause, which the daemon must not miss.
   void merge() {
     if (!spend(5)) return;
+    for (unsigned count = pick_.below(4); count > 0; --count)
+      send_dense(pick_.one_in(theme_ == Theme::kDomains ? 2 : 8) ? kSetPerms : kWrite, 0);
+    run_transaction();
+  }
+
+  /// Like merge(), but for a guest that has little room left in one of its quotas.
+  void merge_at_quota() {
+    if (!spend(5)) return;
+    select(root_.starts_with(home_of(1)) ? 1 : guest_);
     for (unsigned count = pick_.below(4); count > 0; --count) send_dense(kWrite, 0);
+    tighten_quota();
+    run_transaction();
+    host_.settle();
+    for (const char* quota : {"nodes", "transaction-nodes", "transaction-requests"})
+      toolstack().send(kSetQuota, strings({to_string(guest_), quota, "1000"}));
+  }
+
+  void run_transaction() {
     const TxId id = open_transaction();
     if (id == 0) return;
     // The daemon has thresholds on the size of the log, and on the steps of a replay.
@@ -881,6 +927,19 @@ class Steps {
     if (pick_.one_in(3)) boot(guest_);
   }
 
+  /// Reboots a guest, whose permissions then no longer apply. Prefers one that a node names.
+  void replace_guest() {
+    if (!spend(3)) return;
+    const auto& nodes = host_.model().world().head.nodes();
+    const auto node = nodes.find(dense_path());
+    auto domid = node == nodes.end() ? DomId{0} : node->second.perms.back().domid;
+    if (domid == 0 || domid > kGuests) domid = static_cast<DomId>(any_guest());
+    host_.destroy_domain(domid);
+    if (pick_.one_in(2)) host_.settle();
+    boot(domid);
+    host_.settle();
+  }
+
   void suspend_or_resume() {
     if (!pick_.one_in(3)) host_.shut_down_domain(guest_, pick_.of<std::uint8_t>({0, 2, 2, 5}));
     if (pick_.one_in(6)) host_.shut_down_domain(static_cast<DomId>(any_guest()), 3);
@@ -955,13 +1014,30 @@ class Steps {
     }
   }
 
+  /// Sets a quota of the step's guest to its present usage, or slightly more.
+  void tighten_quota() {
+    host_.settle();
+    const World& world = host_.model().world();
+    if (!world.domains.contains(guest_)) return;
+    const Usage usage = world.usage(world.head, guest_);
+    const auto [quota, used] =
+        pick_.of<std::pair<const char*, std::int64_t>>({{"nodes", usage.nodes},
+                                                        {"nodes", usage.nodes},
+                                                        {"nodes", usage.nodes},
+                                                        {"transaction-nodes", 2},
+                                                        {"transaction-requests", 2}});
+    const std::int64_t limit = used + pick_.below(4);
+    toolstack().send(kSetQuota, strings({to_string(guest_), quota, to_string(limit)}));
+    host_.settle();
+  }
+
   void control() {
     const string domid = to_string(guest_);
     toolstack().send(
         kControl,
         pick_.of({strings({"check"}), strings({"quota", domid}), strings({"quota", "max", "-r"}),
                   strings({"vxs-enable-ring", domid}), strings({"vxs-quota", domid}),
-                  strings({"vxs-nodes", domid}), strings({"vxs-clients"}),
+                  strings({"vxs-nodes", domid}), strings({"vxs-clients"}), strings({"vxs-sockets"}),
                   strings({"vxs-transactions"}), strings({"vxs-watches", recent_paths_[0]}),
                   strings({"vxs-watches", "@releaseDomain"})}));
     // What `vxs status` asks for.
@@ -1004,6 +1080,8 @@ class Steps {
   /// Does something, during which the daemon crashes at a named point or after a number of calls.
   void crash_at() {
     if (!spend(8)) return;
+    if (pick_.one_in(2)) send_dense(kWrite, 0);
+    if (pick_.one_in(4)) start_transaction();
     host_.settle();
     if (pick_.one_in(3)) {  // so that the next request and its reply wrap
       index_ = guest_;
@@ -1042,7 +1120,8 @@ class Steps {
     for (unsigned count = 1 + pick_.below(3); count > 0; --count) {
       (this->*pick_.of({&Steps::write, &Steps::write, &Steps::use_tree, &Steps::use_tree,
                         &Steps::watch, &Steps::unwatch, &Steps::start_transaction,
-                        &Steps::end_transaction, &Steps::manage_domain}))();
+                        &Steps::end_transaction, &Steps::manage_domain, &Steps::remove,
+                        &Steps::watch}))();
     }
   }
 
@@ -1105,6 +1184,7 @@ class Steps {
   string root_;  ///< the parent of the nodes of the theme
   string stem_;  ///< the common prefix of their names
   std::size_t value_size_;
+  std::vector<unsigned> focus_;  ///< the choices of dense_path(), unless it is empty
   Choices pick_;
   unsigned index_ = kToolstack;  ///< the step's client
   DomId guest_ = 1;              ///< the step's guest: its client, unless that is privileged

@@ -132,9 +132,13 @@ bool Transaction::count_request(const Operation& operation, bool is_refused) {
   }
   // Earlier refusals and rebases can have counted further nodes.
   const bool is_count_exact = refusals_++ == 0 && !may_rebase_ && operation.path[0] == '/';
-  if (has_too_many_nodes || (!is_count_exact && may_outgrow_quotas()))
-    return may_be_poisoned_ = true;
-  return world_->exceeds(domid_, Quota::kTransactionRequests, log_.size());
+  const bool has_too_many_requests =
+      world_->exceeds(domid_, Quota::kTransactionRequests, log_.size());
+  if (!has_too_many_nodes && (is_count_exact || !may_outgrow_quotas()))
+    return has_too_many_requests;
+  if (is_count_exact && !has_too_many_requests && !world_->may_lack_memory(domid_))
+    is_poisoned_ = true;
+  return may_be_poisoned_ = true;
 }
 
 // --- requests ----------------------------------------------------------------
@@ -231,6 +235,7 @@ Commit Transaction::check_commit() const {
   require(domid_ != 0 || has_restarted_ || !duplicates_name(merged.writes), kMerge,
           "two transactions give the same name to different domains");
   require(!gives_node_to_dead_domain(), kLifetime, "a commit gives a node to a dead domain");
+  require(!is_poisoned_, kQuota, "dom{} commits after exceeding transaction-nodes", domid_);
   require(!exceeds_node_count(merged), kQuota, "a commit of dom{} exceeds its nodes", domid_);
   const bool is_order_known = !may_rebase_ && refusals_ == 0;
   return {.author = world_->caller(domid_),

@@ -91,6 +91,7 @@ class Transaction {
   bool has_restarted_ = false;
   bool have_rights_changed_ = false;
   bool may_be_poisoned_ = false;  ///< by exceeding `transaction-nodes`
+  bool is_poisoned_ = false;      ///< because nothing else explains a refusal
 };
 
 }  // namespace vxs::fuzz
