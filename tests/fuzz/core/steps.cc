@@ -85,8 +85,8 @@ class Steps {
  public:
   Steps(Host& host, Choices style) : host_(host) {
     using enum Theme;
-    theme_ = style.of({kNone, kNone, kMerges, kMerges, kMerges, kDirectories, kWatches, kWatches,
-                       kCrashes, kCrashes, kPressure, kDomains, kLimits, kQuotas});
+    theme_ = style.of({kNone, kNone, kMerges, kMerges, kQuotas, kDirectories, kWatches, kWatches,
+                       kCrashes, kCrashes, kPressure, kDomains, kLimits});
     root_ = style.of<string>({"/shared", "/shared", "/shared/d", home_of(1) + "/data",
                               home_of(1) + "/data", "/shared/" + string(260, 'r')});
     stem_ = style.of({"a", "a", "abcdefg", "abcdefgh"});
@@ -118,10 +118,10 @@ class Steps {
   void run(Choices choices) {
     pick_ = choices;
     const Action action = choose_action();
-    // Steps often involve the same client as the previous one, or dom1, whose nodes themes use.
-    if (const unsigned index = pick_.below(kClients + 5); index < kClients + 2)
-      select(index < kClients ? index : 1);
+    // Steps often involve the same client as the previous one.
+    if (const unsigned index = pick_.below(kClients + 3); index < kClients) select(index);
     const unsigned pace = pick_.below(8);
+    if (theme_ != Theme::kNone && pick_.one_in(6)) select(1);  // It may own the theme's nodes.
     if (theme_ != Theme::kNone && pick_.one_in(8)) change_focus();
     (this->*action)();
     if (pace < 5) host_.settle();

@@ -47,10 +47,15 @@ void Model::on_rejected_record() {
   }
 }
 
+void Model::on_events_saved() {
+  unsaved_triggers_.clear();
+  for (auto& [id, session] : sessions_) session.watcher.on_events_saved();
+}
+
 void Model::on_restart() {
   for (auto& [id, session] : sessions_) {
     for (auto& [tx, transaction] : session.transactions) transaction.on_restart();
-    session.watcher.allowance.repeats = true;
+    session.watcher.on_restart(room_for_events(session));
     session.conflicts.clear();
   }
   fire(std::exchange(unsaved_triggers_, {}), false);

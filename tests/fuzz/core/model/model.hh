@@ -54,7 +54,7 @@ class Model {
   /// The daemon has been told that domains changed, and has asked Xen for their state.
   void on_domain_scan();
   /// The daemon has finished a loop iteration, so a crash no longer repeats its events.
-  void on_events_saved() { unsaved_triggers_.clear(); }
+  void on_events_saved();
   void on_restart();
   void on_ring_written(ConnectionId id) { sessions_.at(id).stalled_us = 0; }
   void on_started();

@@ -143,6 +143,13 @@ void Watcher::pass_time(std::int64_t us, bool may_expire) {
   }
 }
 
+void Watcher::on_restart(std::int64_t room) {
+  allowance.repeats = true;
+  if (saved_commits_ == commits_ || std::cmp_less_equal(backlog_, room)) return;
+  for (auto& [key, event] : expected_)
+    event.owed = std::get<0>(event.due) > saved_commits_ ? 0 : std::min(event.owed, 1U);
+}
+
 void Watcher::check_event(const std::string& path, const std::string& token) {
   const bool may_coalesce = allowance.coalesces_guests || allowance.coalesces_all;
   bool is_permitted = false;

@@ -50,6 +50,9 @@ class Watcher {
   std::size_t fire(const std::vector<Trigger>& triggers, const Caller& caller, std::int64_t room);
   /// With `may_expire`, events that are older than the timeout are no longer required (D15).
   void pass_time(std::int64_t us, bool may_expire);
+  void on_events_saved() { saved_commits_ = commits_; }
+  /// The daemon fires the unsaved events again, and they need room again.
+  void on_restart(std::int64_t room);
   /// The size of the events since the client last read everything.
   [[nodiscard]] std::size_t backlog() const { return backlog_; }
 
@@ -87,6 +90,7 @@ class Watcher {
   std::map<std::pair<std::string, std::string>, Expected> expected_;  ///< by token and path
   std::size_t backlog_ = 0;
   std::size_t commits_ = 0;
+  std::size_t saved_commits_ = 0;  ///< those whose events survive a crash
   Place reached_;  ///< by the events that have arrived
   std::int64_t now_us_ = 0;
 };
