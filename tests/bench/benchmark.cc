@@ -33,10 +33,8 @@ void handle_signals() {
 }
 
 // A name selects the row with that name or, if there is none, all rows that start with it.
-std::vector<Row> select_rows(const std::vector<std::string>& names, bool with_long_rows,
-                             const Settings& settings) {
+std::vector<Row> select_rows(const std::vector<std::string>& names, bool with_long_rows) {
   std::vector<Row> rows = all_rows();
-  if (settings.second_systemd.empty()) std::erase_if(rows, std::mem_fn(&Row::needs_second_systemd));
   if (names.empty() && !with_long_rows) std::erase_if(rows, std::mem_fn(&Row::is_long));
   if (names.empty()) return rows;
   std::vector<Row> selected;
@@ -71,12 +69,8 @@ int run(const std::vector<Row>& rows, Settings settings, const std::filesystem::
   };
   std::filesystem::create_directories(output);
   std::set<std::string> scenarios;
-  for (const Row& row : rows) {
-    scenarios.insert(row.key.substr(0, row.key.find('/')));
-    if (row.needs_second_systemd()) scenarios.insert(row.key.substr(0, row.key.rfind('/')));
-  }
-  const Versions versions{stock_version(), systemd_version(settings.subject.systemd),
-                          systemd_version(settings.second_systemd)};
+  for (const Row& row : rows) scenarios.insert(row.key.substr(0, row.key.find('/')));
+  const Versions versions{stock_version(), systemd_version(settings.subject.systemd)};
   Samples samples;
   const std::vector<std::string> errors = run_scenarios(scenarios, settings, samples);
   settings.progress("done");
@@ -86,7 +80,7 @@ int run(const std::vector<Row>& rows, Settings settings, const std::filesystem::
     if (settings.quick && row.gate != Gate::kAllRuns) row.target.reset();
     outcomes.push_back(evaluate(row, samples));
   }
-  const std::string table = markdown_tables(outcomes, versions);
+  const std::string table = markdown_table(outcomes, versions);
   write_file(output / "results.md", table);
   write_file(output / "results.json", json_report(outcomes, samples, versions));
   write_file(output / "cpu-ratio.svg", cpu_ratio_plot(outcomes));
@@ -113,9 +107,6 @@ int main(int argc, char** argv) {
          "--systemd", settings.subject.systemd,
          "Run vxenstored below this systemd (default: the installed one; none with --quick)")
       ->check(CLI::ExistingFile);
-  app.add_option("--second-systemd", settings.second_systemd,
-                 "Repeat the c- rows below this systemd")
-      ->check(CLI::ExistingFile);
   app.add_option("--runs", settings.runs, "Report the median of this many runs (default 3)")
       ->check(CLI::Range(1, 100));
   app.add_flag("--quick", settings.quick,
@@ -130,8 +121,7 @@ int main(int argc, char** argv) {
       ->check(CLI::ExistingDirectory);
   app.add_flag("--test-c-xenstored", test_c,
                "Measure C xenstored instead of vxenstored, to show that a target can be missed")
-      ->excludes("--systemd")
-      ->excludes("--second-systemd");
+      ->excludes("--systemd");
   try {
     vxs::cli11::parse(app, argc, argv);
     if (settings.quick) {
@@ -144,7 +134,7 @@ int main(int argc, char** argv) {
     settings.subject.build = std::filesystem::absolute(settings.subject.build);
     if (!settings.baseline.empty())
       settings.baseline = std::filesystem::absolute(settings.baseline);
-    const std::vector<Row> rows = select_rows(names, with_long_rows || list, settings);
+    const std::vector<Row> rows = select_rows(names, with_long_rows || list);
     if (list) {
       for (const Row& row : rows) fmt::print("{:<28} {}\n", row.name, row.title);
       return 0;

@@ -22,6 +22,20 @@ class Host::Replay {
     for (const Step& step : steps) run_step(step);
   }
 
+  // Sends only the writes, from the toolstack.
+  void write_nodes(const std::vector<Step>& steps) {
+    std::vector<Frame> writes;
+    for (const Step& step : steps) {
+      const auto home = fmt::format("/local/domain/{}/", step.actor == "guest" ? vm_.domid : 0);
+      for (const RecordedRequest& recorded : step.requests) {
+        if (recorded.type != support::kWrite) continue;
+        std::string& payload = writes.emplace_back(frame(recorded)).payload;
+        if (!payload.starts_with('/')) payload.insert(0, home);
+      }
+    }
+    host_.toolstack_.call_all(writes);
+  }
+
  private:
   void run_step(const Step& step) {
     switch (step.kind) {
@@ -184,12 +198,30 @@ void Host::populate(unsigned count) {
   while (guests_.size() < count) Replay(*this, create_domain()).run(recording().abridged_start);
 }
 
+void Host::populate_without_watches(unsigned count) {
+  // Each ring slows the stock daemons down, so introduce the domains last.
+  std::vector<std::uint32_t> domids;
+  while (guests_.size() < count) {
+    Vm& vm = create_domain();
+    domids.push_back(vm.domid);
+    Replay(*this, vm).write_nodes(recording().abridged_start);
+    discard_events();
+  }
+  for (const std::uint32_t domid : domids) {
+    toolstack_.call(introduce_request(domid));
+    discard_events();
+  }
+}
+
 std::uint32_t Host::add_bare_guest() {
   const std::uint32_t domid = create_domain().domid;
   toolstack_.call(introduce_request(domid));
-  // No replay reads these connections, so consume the watch events of the previous guest.
-  for (Client* client : {&kernel_, &console_}) client->call(read_request("name"));
+  discard_events();
   return domid;
+}
+
+void Host::discard_events() {
+  for (Client* client : {&kernel_, &console_}) client->call(read_request("name"));
 }
 
 }  // namespace vxs::bench

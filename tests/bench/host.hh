@@ -41,6 +41,9 @@ class Host {
   void stop_vm(std::uint32_t domid);
   // Replays abridged starts until there are `count` guests. These VMs have no xl process.
   void populate(unsigned count);
+  // Like populate(), but only writes the nodes. The stock daemons would take too long to match the
+  // watches of a large host.
+  void populate_without_watches(unsigned count);
   // Adds a guest that has a ring but no nodes, and returns its domid.
   std::uint32_t add_bare_guest();
 
@@ -55,6 +58,8 @@ class Host {
 
   Vm& create_domain();
   [[nodiscard]] Frame introduce_request(std::uint32_t domid);
+  // Consumes the watch events of the connections that only a replay would read.
+  void discard_events();
 
   Server server_;
   fakexen::Machine machine_;

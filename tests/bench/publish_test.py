@@ -31,7 +31,7 @@ class Publish(unittest.TestCase):
         write = re.search(r"\| Latency of a write( \| \S+ µs\S*){3} \|", page)
         self.assertIn(write[0], readme)
         self.assertLessEqual(len(page.splitlines()), 45)
-        self.assertIn("`c-vm-start-0`", details)
+        self.assertIn("`large-list`", details)
         self.assertNotIn("not measured", details)
         for text in (page, details):
             self.assertIn("second-version", text)

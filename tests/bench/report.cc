@@ -126,31 +126,24 @@ std::string domains_panel(const Samples& samples, double left, const std::string
 
 }  // namespace
 
-std::string markdown_tables(std::span<const Outcome> outcomes, const Versions& versions) {
-  std::string tables = "Version of C xenstored and oxenstored: " + versions.stock + "\n";
-  std::string heading;
+std::string markdown_table(std::span<const Outcome> outcomes, const Versions& versions) {
+  std::string table = fmt::format(
+      "C xenstored and oxenstored have version {}. vxenstored runs with {}.\n\n"
+      "| Row | Description | Measured | Reference | Ratio | Target | Result "
+      "| Baseline's ratio | Against the baseline |\n"
+      "|---|---|--:|--:|--:|--:|---|--:|---|\n",
+      versions.stock, versions.systemd);
   for (const Outcome& outcome : outcomes) {
     const Row& row = outcome.row;
-    const bool is_against_c = row.name.starts_with("c-") || row.needs_second_systemd();
-    const std::string next =
-        fmt::format("Against {}, with {}", is_against_c ? "C xenstored" : "the better stock daemon",
-                    row.needs_second_systemd() ? versions.second_systemd : versions.systemd);
-    if (std::exchange(heading, next) != next) {
-      tables += "\n## " + heading +
-                "\n\n"
-                "| Row | Description | Measured | Reference | Ratio | Target | Result "
-                "| Baseline's ratio | Against the baseline |\n"
-                "|---|---|--:|--:|--:|--:|---|--:|---|\n";
-    }
-    tables += fmt::format("| `{}` | {} | {} | {} | {} | {} | {} | {} | {} |\n", row.name,
-                          row.title.substr(0, row.title.find(kAgainstPeer)),
-                          with_unit(outcome.measured, row.unit), describe_reference(outcome),
-                          outcome.reference ? rounded(*outcome.value) : "",
-                          row.target ? fmt::format("{:g}", *row.target) : "",
-                          outcome.is_failure() ? "**missed**" : verdict(outcome),
-                          with_unit(outcome.baseline_value, ""), describe_baseline(outcome));
+    table += fmt::format("| `{}` | {} | {} | {} | {} | {} | {} | {} | {} |\n", row.name,
+                         row.title.substr(0, row.title.find(kAgainstPeer)),
+                         with_unit(outcome.measured, row.unit), describe_reference(outcome),
+                         outcome.reference ? rounded(*outcome.value) : "",
+                         row.target ? fmt::format("{:g}", *row.target) : "",
+                         outcome.is_failure() ? "**missed**" : verdict(outcome),
+                         with_unit(outcome.baseline_value, ""), describe_baseline(outcome));
   }
-  return tables;
+  return table;
 }
 
 std::string json_report(std::span<const Outcome> outcomes, const Samples& samples,

@@ -9,12 +9,12 @@
 namespace vxs::bench {
 
 struct Versions {
-  std::string stock;                    // Of both stock daemons.
-  std::string systemd, second_systemd;  // Such as "systemd 252" or "no systemd".
+  std::string stock;    // Of both stock daemons.
+  std::string systemd;  // Such as "systemd 252" or "no systemd".
 };
 
-[[nodiscard]] std::string markdown_tables(std::span<const Outcome> outcomes,
-                                          const Versions& versions);
+[[nodiscard]] std::string markdown_table(std::span<const Outcome> outcomes,
+                                         const Versions& versions);
 // Also contains every sample.
 [[nodiscard]] std::string json_report(std::span<const Outcome> outcomes, const Samples& samples,
                                       const Versions& versions);

@@ -58,24 +58,6 @@ void add_latency_rows(std::vector<Row>& rows) {
   }
 }
 
-// Repeats some of `rows` against C xenstored. `suffix` is "2" for the second systemd.
-void add_rows_against_c(std::vector<Row>& rows, const std::string& suffix) {
-  const std::vector<std::pair<std::string, double>> targets{
-      {"vm-elapsed-0", 0.95},      {"vm-start-0", 1.25},        {"vm-start-10", 0.8},
-      {"vm-start-100", 0.15},      {"vm-stop-0", 1.7},          {"vm-stop-10", 1.05},
-      {"vm-stop-100", 0.25},       {"empty-connect-read", 3.3}, {"latency-write", 0.7},
-      {"latency-transaction", 0.7}};
-  for (const auto& [name, target] : targets) {
-    Row row = *std::ranges::find(rows, name, &Row::name);
-    row.name = "c" + suffix + "-" + name;
-    row.title.resize(row.title.rfind(','));
-    row.key.insert(row.key.rfind('/'), suffix);
-    row.references.resize(1);
-    row.target = target;
-    rows.push_back(row);
-  }
-}
-
 void add_request_rows(std::vector<Row>& rows, const std::string& prefix, const std::string& host,
                       Target connect_write_target) {
   const std::vector<std::pair<std::string, std::string>> titles{
@@ -154,6 +136,10 @@ std::vector<Row> all_rows() {
     {"agents-ocaml", "The same, against oxenstored", "µs",
      "agents/ours/cpu-us", {"agents/ocaml/cpu-us"}, 1.0, Gate::kFullRuns},
 
+    against_peer("large-list", "Listing 1,000 VMs as `xl list` does: elapsed time", "large",
+                 "list-ms"),
+    against_peer("large-ls", "`xenstore-ls` of 1,000 consoles: elapsed time", "large", "ls-ms"),
+
     {"scale-why", "`vxs why`, 4,000 domains, against 100", "ms",
      "scale/ours/why", {"scale/small/why"}},
     {"scale-blame", "`vxs blame`, 4,000 domains, against 100", "ms",
@@ -172,7 +158,6 @@ std::vector<Row> all_rows() {
   add_latency_rows(rows);
   add_request_rows(rows, "empty-", "empty host", std::nullopt);
   add_request_rows(rows, "guests-", "100 guests", 1.4);
-  for (const char* suffix : {"", "2"}) add_rows_against_c(rows, suffix);
   return rows;
 }
 // clang-format on

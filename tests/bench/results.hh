@@ -10,8 +10,7 @@
 namespace vxs::bench {
 
 // One value for each run, by the key "SCENARIO/SERVER/QUANTITY". SERVER is ours (the daemon under
-// test), baseline, c, ocaml, echo, small (ours, with fewer domains), or ours2 or baseline2 (below
-// the second systemd).
+// test), baseline, c, ocaml, echo or small (ours, with fewer domains).
 using Samples = std::map<std::string, std::vector<double>>;
 
 // The numbers of running domains in the scenarios "recorded-N" and "detached-vm-N".
@@ -32,9 +31,6 @@ struct Row {
 
   // Returns true if the row takes so long that it is measured only on request.
   [[nodiscard]] bool is_long() const;
-  [[nodiscard]] bool needs_second_systemd() const {
-    return key.find("/ours2/") != std::string::npos;
-  }
 };
 
 // Returns all rows, with the project's targets.

@@ -17,6 +17,7 @@
 #include "tests/bench/error.hh"
 #include "tests/bench/host.hh"
 #include "tests/bench/latency.hh"
+#include "tests/bench/script_shell.hh"
 #include "tests/bench/usage.hh"
 #include "tests/bench/workloads.hh"
 
@@ -184,6 +185,27 @@ void populate_without_lag(Host& host, unsigned count) {
   }
 }
 
+// Sends the requests of `xl list`, which gets the domids from Xen and then reads each name.
+double list_vms_ms(Host& host) {
+  const auto start = Clock::now();
+  Client xl(host.server().socket_path());
+  xl.call(read_request("/local/domain/0/name"));
+  for (const auto& [domid, ring] : host.guests()) {
+    if (xl.call(read_request(fmt::format("/local/domain/{}/name", domid))) !=
+        fmt::format("vm{}", domid)) {
+      throw BenchError("the daemon returned a wrong value");
+    }
+  }
+  return ms_since(start);
+}
+
+double list_consoles_ms(Host& host) {
+  ScriptShell shell(host.server().socket_path());
+  const auto start = Clock::now();
+  shell.run("xenstore-ls /local/domain/0/backend/console");
+  return ms_since(start);
+}
+
 double history_commits(Server& server) {
   const bool has_history = server.options().kind == ServerKind::kVxenstored;
   return has_history ? std::stod(server.status("history-commits")) : 0;
@@ -231,7 +253,7 @@ class Scenarios {
 
   // The name of each scenario is `prefix` followed by the name of a workload.
   void requests(const std::string& prefix, unsigned guests) {
-    Contenders contenders = all_servers(prefix);
+    Contenders contenders = all_servers();
     set_up(contenders, [&](Host& host) { host.populate(scaled(guests)); });
     for (const Workload& workload : workloads()) {
       const std::string scenario = prefix + workload.name;
@@ -241,7 +263,7 @@ class Scenarios {
 
   void latency() {
     const EchoServer echo;
-    Contenders contenders = all_servers("latency");
+    Contenders contenders = all_servers();
     std::map<std::string, Latencies> by_server;
     const auto measure = [&](const std::string& name, pid_t pid, const std::string& socket_path) {
       const SharedCpu shared(pid);
@@ -268,7 +290,7 @@ class Scenarios {
     for (const unsigned count : kRecordedDomains) {
       const std::string scenario = prefix + std::to_string(count);
       if (!names_.contains(scenario)) continue;
-      Contenders contenders = all_servers(scenario + "/");
+      Contenders contenders = all_servers();
       set_up(contenders, [&](Host& host) {
         while (host.guests().size() < scaled(count)) add_vm(host, sockets);
         if (!settings_.quick) host.stop_vm(host.start_vm());  // A warm-up.
@@ -281,7 +303,7 @@ class Scenarios {
   }
 
   void storm(const std::string& scenario, Sockets sockets) {
-    for (Contender& contender : all_servers(scenario)) {
+    for (Contender& contender : all_servers()) {
       contender.lap();
       const auto start = Clock::now();
       const ReplayStatistics statistics = start_concurrently(contender.host, scaled(100), sockets);
@@ -299,7 +321,7 @@ class Scenarios {
   void agents() {
     const unsigned guests = scaled(500);
     const std::chrono::milliseconds interval = settings_.quick ? 0ms : 60'000ms / guests;
-    Contenders contenders = all_servers("agents");
+    Contenders contenders = all_servers();
     set_up(contenders, [&](Host& host) {
       host.populate(guests);
       for (unsigned domid = 1; domid <= guests; ++domid) send_agent_report(host, domid);
@@ -318,6 +340,19 @@ class Scenarios {
       for (Contender& contender : contenders) {
         const CpuTime cpu = contender.lap();
         if (is_measured) record("agents", contender, "cpu-us", cpu.all_us / reports);
+      }
+    }
+  }
+
+  // All runs, which share their hosts. As on a real host, the scheduler chooses the CPUs.
+  void large() {
+    Contenders contenders = all_servers();
+    set_up(contenders, [&](Host& host) { host.populate_without_watches(scaled(1000)); });
+    for (unsigned run = 0; run < settings_.runs; ++run) {
+      for (Contender& contender : contenders) {
+        record("large", contender, "list-ms", list_vms_ms(contender.host));
+        record("large", contender, "ls-ms", list_consoles_ms(contender.host));
+        contender.host.server().settle();
       }
     }
   }
@@ -367,32 +402,24 @@ class Scenarios {
 
   // Returns the daemon under test and the baseline. Their order alternates, so that neither always
   // follows the same server.
-  [[nodiscard]] Contenders our_servers(bool with_second_systemd = false) {
+  [[nodiscard]] Contenders our_servers() {
     Contenders contenders;
-    const auto add = [&](const std::string& name, ServerOptions options) {
-      contenders.emplace_back(name, options);
-      options.systemd = settings_.second_systemd;
-      if (with_second_systemd) contenders.emplace_back(name + "2", options);
-    };
-    add("ours", settings_.subject);
+    contenders.emplace_back("ours", settings_.subject);
     if (settings_.baseline.empty()) return contenders;
-    add("baseline", {.build = settings_.baseline,
-                     .state_parent = settings_.subject.state_parent,
-                     .systemd = settings_.subject.systemd});
+    contenders.emplace_back("baseline",
+                            ServerOptions{.build = settings_.baseline,
+                                          .state_parent = settings_.subject.state_parent,
+                                          .systemd = settings_.subject.systemd});
     is_baseline_first_ = !is_baseline_first_;
     if (is_baseline_first_) contenders.reverse();
     return contenders;
   }
 
-  // Returns the servers for the scenarios whose names start with `prefix`.
-  [[nodiscard]] Contenders all_servers(const std::string& prefix) {
+  [[nodiscard]] Contenders all_servers() {
     Contenders contenders;
     contenders.emplace_back("c", ServerOptions{ServerKind::kStockC});
     contenders.emplace_back("ocaml", ServerOptions{ServerKind::kStockOcaml});
-    const bool with_second_systemd = std::ranges::any_of(names_, [&](const std::string& name) {
-      return name.starts_with(prefix) && name.ends_with("/ours2");
-    });
-    contenders.splice(contenders.end(), our_servers(with_second_systemd));
+    contenders.splice(contenders.end(), our_servers());
     return contenders;
   }
 
@@ -421,7 +448,6 @@ class Scenarios {
     };
     std::vector<Player> players;
     for (Contender& contender : contenders) {
-      if (contender.name.ends_with('2') && !names_.contains(scenario + "/ours2")) continue;
       players.push_back({contender, workload.prepare(contender.host)});
     }
     // Delay: storing the clients is part of the preparation.
@@ -533,6 +559,7 @@ std::vector<std::string> run_scenarios(const std::set<std::string>& names, const
       {"agents", 1, [&] { scenarios.agents(); }},
       {"empty", runs, [&] { scenarios.requests("empty-", 0); }},
       {"guests", runs, [&] { scenarios.requests("guests-", 100); }},
+      {"large", 1, [&] { scenarios.large(); }},
       {"scale", 1, [&] { scenarios.scale(); }},
       {"restart", runs, [&] { scenarios.restart(); }}};
   std::erase_if(steps, [&](const Group& step) {

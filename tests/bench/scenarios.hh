@@ -12,17 +12,15 @@
 namespace vxs::bench {
 
 struct Settings {
-  ServerOptions subject;                 // The daemon under test.
-  std::filesystem::path baseline;        // Another build to measure in the same runs. May be empty.
-  std::filesystem::path second_systemd;  // Runs ours2 and baseline2. May be empty.
+  ServerOptions subject;           // The daemon under test.
+  std::filesystem::path baseline;  // Another build to measure in the same runs. May be empty.
   unsigned runs = 3;
   bool quick = false;  // Reduces counts and durations, which makes most samples meaningless.
   // Called before each step. May throw an exception other than BenchError to end the benchmark.
   std::function<void(const std::string&)> progress;
 };
 
-// Runs scenarios, and adds their results to `samples`. `names` has "SCENARIO" for each one, and
-// also "SCENARIO/ours2" to include the second systemd. A scenario that fails does not affect the
+// Runs scenarios, and adds their results to `samples`. A scenario that fails does not affect the
 // others. Returns the error messages.
 std::vector<std::string> run_scenarios(const std::set<std::string>& names, const Settings& settings,
                                        Samples& samples);
