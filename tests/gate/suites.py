@@ -59,7 +59,9 @@ SUITES = [
     Suite("pool", "platform", 27, BOTH, "Create a pool of emulated Xen hosts, and start a VM",
           on_pool(POOL_START), needs=("package",), locks="hosts-12"),
     Suite("pool-faults", "platform", 50, BOTH, "In that pool, migrate a VM, and lose hosts and the quorum",
-          on_pool(["--resume", *POOL_REST]), needs=("pool",), locks="hosts-12"),
+          # Each scenario gets new QEMU processes: a guest once hung after a used one loaded a snapshot.
+          "\n".join(on_pool(["--resume", name]) + " || failed=1" for name in POOL_REST),
+          needs=("pool",), locks="hosts-12"),
     Suite("pool-storage", "platform", 35, BOTH, "In that pool, test the HA store, LVM, a save and a post-mortem",
           on_pool(["--resume", *POOL_STORAGE]), needs=("pool",), locks="hosts-12"),
     Suite("pool-failover", "platform", 15, BOTH, "In that pool, migrate and restart a VM through Pacemaker",
@@ -207,8 +209,8 @@ SUITES = [
           'sized size tests/system/packages/lifecycle "$build"', 10),
     Suite("fuzz", "soak", 20, BOTH, "Run each fuzzer for {} s",
           "tests/fuzz/run --seconds $size", 40, needs=("tools",)),
-    Suite("fuzz-core", "soak", 25, BOTH, "Run the fuzzer of the core for {} s",
-          "tests/fuzz/run --only core --seconds $size", 1200, needs=("tools",)),
+    Suite("fuzz-slow", "soak", 25, BOTH, "Run the fuzzers of the core and of the history's queries for {} s",
+          "tests/fuzz/run --only core --only history --seconds $size", 1200, needs=("tools",)),
     Suite("defects", "soak", 15, BOTH, "Fuzz each planted defect for up to {} s",
           "tests/fuzz/plant --seconds $size", 900, needs=("tools",)),
     Suite("mutants", "soak", 60, ONE, "Count how many of {} random changes to the code the fast tests detect",
@@ -246,4 +248,4 @@ SUITES = [
 # About five hours. `ctest` includes the instruction counts.
 GATE = """tools build package pool old-release ctest asan tsan upgrade host-upgrade host units kills
           crash-points differential round-trips transactions hostile storage year simulation replication
-          procedures packages fuzz fuzz-core""".split()
+          procedures packages fuzz fuzz-slow""".split()
