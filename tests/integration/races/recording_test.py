@@ -191,6 +191,16 @@ class RecordingTest(HistoryTest):
                 path.write_text(actual, "utf-8")
             self.assertEqual(path.read_text("utf-8"), actual, "if the new output is correct, set VXS_UPDATE=1")
 
+    def test_readme_shows_a_real_diagnosis_of_a_log_and_a_real_graph(self):
+        readme = (SOURCE / "README.md").read_text("utf-8")
+        [(command, output)] = re.findall(r"^\$ \./(vxs .*)\n([^`]*)", readme, re.MULTILINE)
+        log = lzma.decompress((RECORDINGS / "oxenstored/start-failures.log.xz").read_bytes())
+        (self.directory / "xenstored-access.log").write_bytes(log)
+        result = run("bash", "-c", f"{BUILD}/tools/{command}", cwd=self.directory, env=self.environment)
+        self.assertEqual(result.stdout, output)
+        [graph] = re.findall(r"^\$ git [^`]*", readme, re.MULTILINE)
+        self.assertIn(graph, (SOURCE / "docs/tutorial.md").read_text("utf-8"), "tutorial_test runs that command")
+
     def test_readme_leads_to_a_diagnosis_a_race_and_a_report(self):
         (self.directory / "build/samples").mkdir(parents=True)
         (self.directory / "build/tools").symlink_to(BUILD / "tools")
