@@ -119,7 +119,8 @@ bool Transaction::count_request(const Operation& operation, bool is_refused) {
       world_->exceeds(domid_, Quota::kTransactionNodes, accessed_.size() + added.size());
 
   if (!is_refused) {
-    require(!has_too_many_nodes || may_rebase_, kQuota, "dom{} exceeds transaction-nodes", domid_);
+    require(!has_too_many_nodes || may_rebase_ || std::ranges::includes(refused_, added), kQuota,
+            "dom{} exceeds transaction-nodes", domid_);
     require(!world_->exceeds(domid_, Quota::kTransactionRequests, log_.size() - refusals_), kQuota,
             "dom{} exceeds transaction-requests", domid_);
     accessed_.merge(added);
@@ -130,6 +131,7 @@ bool Transaction::count_request(const Operation& operation, bool is_refused) {
             kQuota, "a transaction of dom{} exceeds its memory quota", domid_);
     return false;
   }
+  refused_.merge(added);
   // Earlier refusals and rebases can have counted further nodes.
   const bool is_count_exact = refusals_++ == 0 && !may_rebase_ && operation.path[0] == '/';
   const bool has_too_many_requests =

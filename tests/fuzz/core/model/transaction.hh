@@ -81,6 +81,7 @@ class Transaction {
   std::vector<Entry> log_;
   Replay state_;                    ///< the latest replay that explained a reply
   std::set<std::string> accessed_;  ///< by the requests that were not refused
+  std::set<std::string> refused_;   ///< the other nodes, which the daemon may have counted too
   std::size_t refusals_ = 0;
   std::vector<std::string> access_order_;
   std::int64_t base_age_us_;
