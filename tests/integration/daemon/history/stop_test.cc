@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <csignal>
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
@@ -16,6 +17,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
 #include "tests/support/long_run.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/shared_memory.hh"
 #include "tests/support/store_dump.hh"
@@ -33,28 +35,28 @@ using support::VxenstoredProcess;
 using support::WireClient;
 using support::zstrings;
 
-// Sends writes as fast as the daemon replies, until the daemon exits or stop() is called.
+// Sends writes as fast as the daemon replies, until the daemon exits or this is destroyed.
 class Flood {
  public:
-  explicit Flood(const std::string& socket) : thread_([this, socket] { run(socket); }) {}
-  ~Flood() { stop(); }
+  Flood(const std::string& socket, const std::string& directory)
+      : thread_([this, socket, directory] { run(socket, directory); }) {}
+  ~Flood() {
+    stop_ = true;
+    thread_.join();
+  }
   Flood(const Flood&) = delete;
   Flood& operator=(const Flood&) = delete;
   [[nodiscard]] long written() const { return written_; }
-  void stop() {
-    stop_ = true;
-    if (thread_.joinable()) thread_.join();
-  }
 
  private:
   static constexpr int kBatchSize = 500;
 
-  void run(const std::string& socket) {
+  void run(const std::string& socket, const std::string& directory) {
     try {
       WireClient client(socket);
       while (!stop_) {
         for (int i = 0; i < kBatchSize; ++i) {
-          const std::string path = "/flood/" + std::to_string((written_ + i) % 1000);
+          const std::string path = directory + '/' + std::to_string((written_ + i) % 1000);
           client.send({.type = support::kWrite,
                        .req_id = 1,
                        .tx_id = 0,
@@ -72,28 +74,41 @@ class Flood {
   std::thread thread_;  // declared last because it uses the other members
 };
 
-// Shutdown once took 7.5 s after a million commits, because it waited for unread records and for
-// pack compaction. `tests/long thresholds` measures at that scale.
-TEST(Stop, SucceedsUnderLoadAndRestartCatchesUp) {
+// A shutdown must wait neither for unread records nor for the compaction of packs, which can take
+// many seconds after a million commits. `tests/long thresholds` runs at that scale.
+TEST(Stop, LeavesBacklogToNextStart) {
   support::reserve_shared_memory();
-  const long commits = support::run_size(30'000L);
   VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
-  Flood flood(daemon.socket_path());
-  ASSERT_TRUE(
-      support::eventually([&] { return flood.written() >= commits; }, std::chrono::minutes(30)));
+  const auto write = [&daemon](const std::string& directory, long count) {
+    const Flood flood(daemon.socket_path(), directory);
+    return support::eventually([&] { return flood.written() >= count; }, std::chrono::minutes(30));
+  };
+  const auto has_caught_up = [&daemon] {
+    WireClient client(daemon.socket_path());
+    return support::eventually(
+        [&] { return test::status_value(client, "history-lag-records") == "0"; });
+  };
+  ASSERT_TRUE(write("/flood", support::run_size(1000L)) && has_caught_up()) << daemon.output();
+
+  // Deep paths cost the history far more than the daemon.
+  std::string deep_directory;
+  for (int level = 0; level < 40; ++level) deep_directory += "/d";
+  const pid_t history = daemon.history_pid();
+  support::stop_process(history);
+  ASSERT_TRUE(write(deep_directory, 20'000));
+  const Flood flood(daemon.socket_path(), "/flood");
+  ASSERT_EQ(::kill(history, SIGCONT), 0);
+
   const auto begin = steady_clock::now();
   EXPECT_EQ(daemon.terminate(), 0);
-  const auto elapsed = duration_cast<milliseconds>(steady_clock::now() - begin);
-  flood.stop();
-  std::printf("stopped in %ld ms after %ld writes\n", static_cast<long>(elapsed.count()),
-              flood.written());
-  EXPECT_LE(elapsed, support::kDefaultTimeout);
-
+  const auto stopped = steady_clock::now();
   daemon.restart();
-  WireClient client(daemon.socket_path());
-  EXPECT_TRUE(support::eventually([&] {
-    return test::status_value(client, "history-lag-records") == "0";
-  })) << daemon.output();
+  EXPECT_TRUE(has_caught_up()) << daemon.output();
+  const auto stop_ms = duration_cast<milliseconds>(stopped - begin).count();
+  const auto catch_up_ms = duration_cast<milliseconds>(steady_clock::now() - stopped).count();
+  std::printf("stopped in %ld ms, and caught up in %ld ms\n", static_cast<long>(stop_ms),
+              static_cast<long>(catch_up_ms));
+  EXPECT_LT(stop_ms, catch_up_ms);
   EXPECT_EQ(daemon.output().find("as a single gap commit"), std::string::npos) << daemon.output();
 }
 
@@ -108,7 +123,7 @@ TEST(Rotation, DoesNotDelayRequests) {
        .env = {{"SLOW_DISK", "900/1000"}, {"LD_PRELOAD", support::helper_path("libslow_disk.so")}},
        .parent_dir = "/dev/shm"});
   const std::string epochs = dir.path() + "/state/history.git/vxenstored/epochs";
-  Flood flood(daemon.socket_path());
+  Flood flood(daemon.socket_path(), "/flood");
   WireClient client(daemon.socket_path());
   milliseconds max_latency{0};
   long requests = 0;
