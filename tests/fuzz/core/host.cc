@@ -203,7 +203,9 @@ std::optional<unsigned> Host::find_late_client() {
 }
 
 void Host::await_replies() {
+  constexpr std::int64_t kStepUs = 500'000;
   const std::int64_t start_us = machine_.now_us;
+  std::int64_t end_us = start_us + 200'000'000;
   const bool has_stalled_socket =
       !clients_[kToolstack].is_active() || !clients_[kToolstack + 1].is_active();
   for (unsigned index = 0; index < kClients; ++index) {
@@ -213,10 +215,14 @@ void Host::await_replies() {
         has_stalled_socket && index != 0 && index <= kGuests ? 22'000'000 : 2'500'000;
     while (is_unserved(index)) {
       require(machine_.now_us - std::max(start_us, progress_us_[index]) < limit_us &&
-                  machine_.now_us - start_us < 200'000'000,
+                  machine_.now_us < end_us,
               kService, "client {} waits too long", index);
-      pass_time(500'000);
+      const std::int64_t progress_us = progress_us_[index];
+      pass_time(kStepUs);
       settle();
+      // A quiet guest reads one ring of its backlog per poll, and this loop polls far too slowly.
+      if (options_.has_quiet_guests && index <= kGuests && progress_us_[index] != progress_us)
+        end_us += kStepUs;
     }
   }
 }
