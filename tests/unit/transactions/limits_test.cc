@@ -264,6 +264,32 @@ TEST_F(LimitsTest, Transaction_B13_MergeExceedingNodeSizeIsEnospc) {
   EXPECT_EQ(denied.error, ErrorCode::kNospc);
 }
 
+TEST_F(LimitsTest, Transaction_MergeCreditsOnlyTheNodesThatItStillRemoves) {
+  limits_.max_nodes = 4;  // including /g
+  ASSERT_EQ(as_guest(kWrite, "/g/d/a/b"), std::nullopt);
+  Branch branch(1, head_, guest_, {.limits = &limits_});
+  ASSERT_TRUE(run_in(branch, OperationKind::kRm, "/g/d").ok);
+  ASSERT_TRUE(run_in(branch, kWrite, "/g/x/y/z").ok);
+  ASSERT_EQ(as_guest(OperationKind::kRm, "/g/d/a"), std::nullopt);
+  ASSERT_EQ(as_guest(kWrite, "/g/p/q"), std::nullopt);
+  const Decision denied = decide(branch);
+  EXPECT_EQ(denied.kind, Decision::Kind::kRefused);
+  EXPECT_EQ(denied.error, ErrorCode::kNospc);
+}
+
+TEST_F(LimitsTest, Transaction_RepeatedWriteIsNotMovedBeforeTheRemovalOfItsParent) {
+  as_dom0(kWrite, "/g/a/b");
+  Branch branch(1, head_, guest_, {.limits = &limits_});
+  ASSERT_TRUE(run_in(branch, kWrite, "/g/a/b", "1").ok);
+  ASSERT_TRUE(run_in(branch, OperationKind::kRm, "/g/a").ok);
+  for (const char* value : {"2", "3"}) ASSERT_TRUE(run_in(branch, kWrite, "/g/a/b", value).ok);
+  const Decision decision = decide(branch);
+  ASSERT_EQ(decision.kind, Decision::Kind::kCommit);
+  branch.release_trees();
+  ASSERT_TRUE(head_.commit(decision.changes, head_.seq() + 1, 5));
+  EXPECT_EQ(head_.tree().find("/g/a/b")->value(), "3");
+}
+
 TEST_F(LimitsTest, Transaction_B13_MergeChecksAndCountsEachImplicitNodeOnce) {
   limits_.max_node_size = 16 + 8 + 40;
   limits_.max_nodes = 6;  // including /g

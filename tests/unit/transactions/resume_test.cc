@@ -358,5 +358,14 @@ TEST_F(ResumeLimitsTest, G6_MemoryChargeSurvivesRestart) {
   EXPECT_EQ(end_transaction().kind, Decision::Kind::kCommit);
 }
 
+TEST_F(ResumeLimitsTest, G6_ReplayThatCopiesMoreIsChargedAtOnce) {
+  ASSERT_TRUE(run_in(kWrite, "/g/a", "v").ok);
+  const std::size_t bytes = branch_->charged_bytes();
+  run_outside(kWrite, "/g", std::string(2000, 'v'));
+  restart();
+  ASSERT_FALSE(branch_->doomed());
+  EXPECT_GT(branch_->charged_bytes(), bytes);
+}
+
 }  // namespace
 }  // namespace vxs::transactions::test

@@ -108,6 +108,7 @@ TEST_P(RingOutOfMemory, EventsAreDroppedAndCounted) {
   EXPECT_EQ(read(watcher, "/a/0"), "1");
   EXPECT_GT(losses.dropped, 0U);
   EXPECT_EQ(losses.dropped + events[watcher].size(), kWrites);
+  EXPECT_EQ(connection(watcher)->outbox.event_counts().dropped, losses.dropped);
   EXPECT_EQ((GetParam() == 0 ? losses.missed : losses.missed_by_guests).count, losses.dropped);
   EXPECT_THAT(run->observer.messages, Contains(HasSubstr("no memory")));
   events.clear();

@@ -73,6 +73,14 @@ TEST_F(InterruptedGuest, ExecutedWatchFiresItsInitialEvent) {
               ElementsAre("OK", "relative"));
 }
 
+TEST_F(InterruptedGuest, ExecutedRemovalFiresWatchesBelowIt) {
+  ASSERT_EQ(write(1, "/a/b", ""), "OK");
+  ASSERT_EQ(call(0, wire::kWatch, zstrings({"/a/b", "t"})), "OK");
+  EXPECT_THAT(call_and_crash(wire::kRm, zstrings({"/a"})), ElementsAre("OK"));
+  ASSERT_EQ(read(0, "/a"), "ENOENT");
+  EXPECT_THAT(events[0], ElementsAre("/a/b t", "/a/b t"));
+}
+
 TEST_F(InterruptedGuest, ExecutedResetWatchesEndsTransactionsButDoesNotResetTheRing) {
   const auto id = start_transaction();
   EXPECT_THAT(call_and_crash(wire::kResetWatches, ""), ElementsAre("OK"));
@@ -367,6 +375,18 @@ TEST_F(CrashingGuest, RequestThatCrashesTwiceIsRejectedBeforeTheRingIsDisabled) 
   EXPECT_THAT(receive(), ElementsAre("EIO"));
   expect_disabled();
   EXPECT_EQ(read(0, "/a"), "ENOENT");
+}
+
+// The attempt to reply may have caused the third crash, so repeating it could become a crash loop.
+TEST_F(CrashingGuest, NoReplyIsAttemptedAfterAThirdCrash) {
+  crash_during(1, Work::kServing, 1);
+  send(wire::kWrite, zstrings({"/a"}));
+  run->journal.crash_after_append = true;
+  EXPECT_THROW(iterate(), SimulatedCrash);
+  run->server.crashes().count_previous_exit(true);
+  crash_during(1, Work::kServing, 1);
+  EXPECT_THAT(receive(), IsEmpty());
+  expect_disabled();
 }
 
 TEST_F(CrashingGuest, ExecutedRequestIsAcknowledgedBeforeTheRingIsDisabled) {

@@ -92,6 +92,16 @@ TEST_F(SavedRings, WholeSessionSurvivesCleanShutdown) {
   }
 }
 
+// The next daemon would take a blank page for that of a new domain.
+TEST_F(SavedRings, ShutdownRestoresFeaturesThatTheGuestHasCleared) {
+  auto& guest = introduce(1);
+  const std::uint32_t features = guest.page().features();
+  ASSERT_NE(features, 0U);
+  guest.page().set_features(0);
+  stop();
+  EXPECT_EQ(guest.page().features(), features);
+}
+
 // Simulates another daemon that served the ring between the shutdown and this start, without
 // writing to this journal.
 TEST_F(SavedRings, DiscardsSavedSessionIfRingHasAdvanced) {

@@ -113,6 +113,26 @@ TEST_P(TreeMemoryByChildCount, FailedAllocationInRunCreatesNoNodes) {
   for (const bool shared : {false, true}) expect_strong_guarantee(children, shared, run);
 }
 
+// A removal shrinks and converts the child set only if it gets the memory for that.
+TEST_P(TreeMemoryByChildCount, DirectoryCanBeEmptiedWithoutOptionalMemory) {
+  const std::size_t children = GetParam();
+  const auto path = [](std::size_t i) { return "/dir/child" + std::to_string(i); };
+  Tree tree = make_tree(children);
+  for (std::size_t left = children; left-- > 0;) {
+    fail_optional_allocations(true);
+    const bool is_removed = tree.apply({ChangeKind::kRemove, false, path(left), {}, {}}, 1);
+    fail_optional_allocations(false);
+    ASSERT_TRUE(is_removed) << left;
+    ASSERT_EQ(tree.find(path(left)), nullptr);
+    ASSERT_EQ(stats_.total_bytes, tree.bytes()) << left;
+    if (left > kDemoteCount && left % 64 != 0) continue;
+    for (std::size_t i = 0; i < left; ++i) ASSERT_NE(tree.find(path(i)), nullptr) << left;
+    ASSERT_EQ(tree.state_hash(), make_tree(left).state_hash()) << left;
+  }
+  EXPECT_TRUE(tree.apply({ChangeKind::kCreate, false, path(0), "", perms_}, 1));
+  EXPECT_EQ(tree.find("/dir")->child_count(), 1U);
+}
+
 // Blocks that a large child set allocated for the new child may remain after the failure, and must
 // still be counted.
 TEST_F(TreeMemory, Bug_FailedRunKeepsParentByteCountAccurate) {

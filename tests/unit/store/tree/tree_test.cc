@@ -344,6 +344,16 @@ TEST_F(TreeTest, StateHashCoversAllNodeProperties) {
   EXPECT_EQ(tree_.state_hash(), expected_hash);
 }
 
+// A live update compares the hashes of two releases.
+TEST_F(TreeTest, StateHashIsStableAcrossReleases) {
+  const std::array<protocol::PermEntry, 2> entries{
+      {{5, protocol::Access::kRead, 7}, {300, protocol::Access::kWrite, 9}}};
+  ASSERT_TRUE(create("/b", "a value of several words", 1));
+  ASSERT_TRUE(tree_.apply({ChangeKind::kCreate, false, "/a", "", table_.intern(entries)}, 2));
+  ASSERT_TRUE(create("/a/c", "v", 3));
+  EXPECT_EQ(tree_.state_hash(), 17921913201085936171U);
+}
+
 TEST_F(TreeTest, StateHashComparesPermissionsByContentAcrossTables) {
   PermTable other_table;
   TreeStats stats;

@@ -176,6 +176,27 @@ TEST_F(RebaseStepLimit, TransactionMayEndWhileItIsBeingRebased) {
   }
 }
 
+class SingleBase : public CoreTest {
+ protected:
+  SingleBase()
+      : CoreTest(FakeJournal::Mode::kImmediate, options_with_limits({.bases = 1, .steps = 50})) {}
+};
+
+// An unfinished rebase would retain a second working tree.
+TEST_F(SingleBase, RebaseFinishesAlthoughItsCauseHasEnded) {
+  auto& client = connect();
+  const auto id = start(client);
+  for (int i = 0; i < 200; ++i) ASSERT_EQ(read(client, fmt::format("/n{}", i), id), "ENOENT");
+  ASSERT_EQ(write(client, "/other", "1"), "OK");
+  const auto other = start(client);
+  ASSERT_TRUE(server.rebase_old_transactions());
+  ASSERT_TRUE(client.branches.at(id)->is_rebasing());
+  ASSERT_EQ(end(client, other), "OK");
+  while (server.rebase_old_transactions()) continue;
+  EXPECT_FALSE(client.branches.at(id)->is_rebasing());
+  EXPECT_EQ(client.branches.at(id)->base_seq(), head.seq());
+}
+
 class SnapshotBaseline : public CoreTest {
  protected:
   SnapshotBaseline()

@@ -181,6 +181,13 @@ TEST_F(Restart, F8_CleansUpAndAnnouncesDomainDestroyedDuringRestart) {
   EXPECT_FALSE(replayed_state_.domains.contains(5));
 }
 
+TEST_F(Restart, RecordsNewPortOfTheHostsRing) {
+  dom0_port = 9;
+  restart();
+  restart();
+  EXPECT_EQ(replayed_state_.domains.at(0).remote_port, 9U);
+}
+
 TEST_F(Restart, F8_J7_ChangedHandleOrReplacedRingMeansNewDomain) {
   (void)guest(5);
   (void)guest(6, 2);

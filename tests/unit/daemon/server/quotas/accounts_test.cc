@@ -73,6 +73,13 @@ TEST_F(AccountsTest, G5_ThrottlesAtOutstandingLimitAndResumesBelowIt) {
   EXPECT_EQ(guest->usage(Quota::kOutstanding).peak, 20U);
 }
 
+TEST_F(AccountsTest, G5_AccountThatIsOpenedAtItsLimitIsThrottled) {
+  const RequestInFlight earlier(guest);
+  limits[Quota::kOutstanding] = 1;
+  EXPECT_EQ(accounts.open({5, 1}, limits), guest);
+  EXPECT_THAT(throttle_changes(), ElementsAre("throttle 5"));
+}
+
 TEST_F(AccountsTest, G6_MemoryUsageIsSumOfComponents) {
   guest->add_nodes(2, 100);
   guest->add_watches(1, 20);
