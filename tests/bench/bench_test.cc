@@ -78,10 +78,9 @@ TEST(Bench, OnlyTimesHaveAMargin) {
   EXPECT_TRUE(evaluate(row, {{"ours", {11}}, {"c", {10}}}).is_failure());
 }
 
-TEST(Bench, ComparesWithBaselineBelowSameSystemd) {
-  const Samples samples{
-      {"a/ours2/b", {4}}, {"a/baseline/b", {1}}, {"a/baseline2/b", {16}}, {"a/c/b", {2}}};
-  const Outcome outcome = evaluate({"row", "title", "ms", "a/ours2/b", {"a/c/b"}}, samples);
+TEST(Bench, ComparesBaselineWithTheSameReference) {
+  const Samples samples{{"a/ours/b", {4}}, {"a/baseline/b", {16}}, {"a/c/b", {2}}};
+  const Outcome outcome = evaluate({"row", "title", "ms", "a/ours/b", {"a/c/b"}}, samples);
   EXPECT_EQ(outcome.baseline_value, 8.0);
   EXPECT_THAT(outcome.baseline_ratios, testing::ElementsAre(0.25));
 }

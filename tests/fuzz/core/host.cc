@@ -222,7 +222,7 @@ void Host::await_replies() {
       settle();
       // A quiet guest reads one ring of its backlog per poll, and this loop polls far too slowly.
       if (options_.has_quiet_guests && index <= kGuests && progress_us_[index] != progress_us)
-        end_us += kStepUs;
+        end_us = std::min(end_us + kStepUs, start_us + 20'000 * kStepUs);
     }
   }
 }

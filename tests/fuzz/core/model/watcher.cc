@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 namespace vxs::fuzz {
 namespace {
@@ -99,6 +100,7 @@ void Watcher::expect(std::size_t index, const Trigger& trigger, std::int64_t roo
   if (std::cmp_greater(backlog_, room)) return;
   if (event.owed == 0)
     event.due = {commits_, trigger.rank.value_or(SIZE_MAX), is_ordered ? index : SIZE_MAX};
+  event.saved = std::min(event.saved, event.owed);
   if (event.owed == 0 || !trigger.may_merge) ++event.owed;
   event.fired_us = now_us_;
   if (!needs_target) event.needs_target = false;
@@ -143,11 +145,15 @@ void Watcher::pass_time(std::int64_t us, bool may_expire) {
   }
 }
 
+void Watcher::on_events_saved() {
+  if (std::exchange(saved_commits_, commits_) == commits_) return;
+  for (auto& [key, event] : expected_) event.saved = event.owed;
+}
+
 void Watcher::on_restart(std::int64_t room) {
   allowance.repeats = true;
   if (saved_commits_ == commits_ || std::cmp_less_equal(backlog_, room)) return;
-  for (auto& [key, event] : expected_)
-    event.owed = std::get<0>(event.due) > saved_commits_ ? 0 : std::min(event.owed, 1U);
+  for (auto& [key, event] : expected_) event.owed = std::min(event.owed, event.saved);
 }
 
 void Watcher::check_event(const std::string& path, const std::string& token) {
@@ -167,6 +173,7 @@ void Watcher::check_event(const std::string& path, const std::string& token) {
       }
       if (!event.permitted.empty()) event.permitted.pop_front();
       if (event.owed != 0) --event.owed;
+      if (event.saved != 0) --event.saved;
       event.is_owed_exactly = false;
     } else if (may_coalesce && is_in_subtree(expected_path, path) &&
                path.size() >= event.min_length) {

@@ -50,7 +50,7 @@ class Watcher {
   std::size_t fire(const std::vector<Trigger>& triggers, const Caller& caller, std::int64_t room);
   /// With `may_expire`, events that are older than the timeout are no longer required (D15).
   void pass_time(std::int64_t us, bool may_expire);
-  void on_events_saved() { saved_commits_ = commits_; }
+  void on_events_saved();
   /// The daemon fires the unsaved events again, and they need room again.
   void on_restart(std::int64_t room);
   /// The size of the events since the client last read everything.
@@ -77,7 +77,8 @@ class Watcher {
     /// The earliest place of each event that may still arrive.
     std::deque<Place> permitted;
     unsigned owed = 0;
-    Place due;  ///< the latest place of the first one that is owed
+    unsigned saved = 0;  ///< how many of those survive a crash
+    Place due;           ///< the latest place of the first one that is owed
     std::int64_t fired_us = 0;
     bool is_owed_exactly = false;       ///< because the host caused it
     bool needs_target = true;           ///< only the rights of a target permit it
@@ -91,7 +92,7 @@ class Watcher {
   std::size_t backlog_ = 0;
   std::size_t commits_ = 0;
   std::size_t saved_commits_ = 0;  ///< those whose events survive a crash
-  Place reached_;  ///< by the events that have arrived
+  Place reached_;                  ///< by the events that have arrived
   std::int64_t now_us_ = 0;
 };
 
