@@ -98,8 +98,10 @@ void Watcher::expect(std::size_t index, const Trigger& trigger, std::int64_t roo
   if (backlog_ > 64 * 1024 || std::cmp_greater(2 * backlog_, room))
     allowance.coalesces_guests = true;
   if (std::cmp_greater(backlog_, room)) return;
-  if (event.owed == 0)
+  if (event.owed == 0) {
     event.due = {commits_, trigger.rank.value_or(SIZE_MAX), is_ordered ? index : SIZE_MAX};
+    event.is_owed_exactly = false;  // An earlier one may have expired.
+  }
   event.saved = std::min(event.saved, event.owed);
   if (event.owed == 0 || !trigger.may_merge) ++event.owed;
   event.fired_us = now_us_;
