@@ -92,7 +92,7 @@ TEST(Stop, LeavesBacklogToNextStart) {
 
   // Deep paths cost the history far more than the daemon.
   std::string deep_directory;
-  for (int level = 0; level < 40; ++level) deep_directory += "/d";
+  for (int level = 0; level < 80; ++level) deep_directory += "/d";
   // The best of three rounds counts, because the machine may be busier during one of the two times.
   bool is_prompt = false;
   for (int round = 0; round < 3 && !is_prompt; ++round) {
