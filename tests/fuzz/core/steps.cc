@@ -879,10 +879,19 @@ class Steps {
     toolstack().send(kIntroduce, strings({to_string(domid), "1", to_string(kStorePort)}));
   }
 
+  bool has_old_permissions(DomId domid) {
+    const auto& nodes = host_.model().world().head.nodes();
+    const auto home = nodes.find(home_of(domid));
+    return home != nodes.end() &&
+           std::ranges::count(home->second.perms, domid, &protocol::PermEntry::domid) != 0;
+  }
+
   void create_home(DomId domid) {
     create(home_of(domid), strings({"n0", 'r' + to_string(domid)}));
     create(home_of(domid) + "/data", strings({'n' + to_string(domid)}));
-    if (pick_.one_in(3)) return;
+    // A real toolstack stops if SET_PERMS fails. This one does not wait for replies, so it would
+    // then declare that a predecessor's permissions are those of the new domain.
+    if (pick_.one_in(3) || has_old_permissions(domid)) return;
     // These let the daemon adopt the domain after the loss of its journal.
     toolstack().send(kWrite, strings({home_of(domid) + "/vm"}) + "/vm/" + host_.uuid(domid));
     toolstack().send(kWrite, strings({home_of(domid) + "/store/port"}) + to_string(kStorePort));
