@@ -157,10 +157,10 @@ fi
 * Mon Jan 04 2027 vxenstored maintainers <maintainers@vxenstored.example> - 0.6.0-1
 - See CHANGELOG.md in the source tarball.
 
-* Sat Jan 02 2027 vxenstored maintainers <maintainers@vxenstored.example> - 0.5.0-1
+* Mon Jan 04 2027 vxenstored maintainers <maintainers@vxenstored.example> - 0.5.0-1
 - See CHANGELOG.md in the source tarball.
 
-* Thu Dec 31 2026 vxenstored maintainers <maintainers@vxenstored.example> - 0.4.0-1
+* Fri Jan 01 2027 vxenstored maintainers <maintainers@vxenstored.example> - 0.4.0-1
 - See CHANGELOG.md in the source tarball.
 
 * Wed Dec 30 2026 vxenstored maintainers <maintainers@vxenstored.example> - 0.3.0-1
