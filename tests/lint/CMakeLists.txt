@@ -35,7 +35,7 @@ vxs_add_test(mutants COMMAND env PYTHONPATH=${PROJECT_SOURCE_DIR}/tests/mutants
 # docs/reference/metrics.md lists every metric, problem and alert.
 vxs_add_test(metrics_doc PYTHON metrics_doc_test.py)
 
-# Third-party files have copyright entries, and the packaging files agree on the version.
+# Third-party files have copyright entries, and the packaging files agree on versions and dates.
 vxs_add_test(packaging PYTHON packaging_test.py)
 
 # Each sleep in a test states its reason, and the Python tests use the shared fixtures.

@@ -3,10 +3,12 @@
 - Every file that appears to come from another project has its own paragraph in debian/copyright.
   The signs are a copyright or licence notice, minified code, the file type and the directory name.
 - Every pattern in debian/copyright matches a file.
-- The Debian changelog and the RPM spec file have the version of the CMake project.
+- The Debian changelog and the RPM spec file have the version of the CMake project, and the dates of
+  CHANGELOG.md.
 - No guide selects a package with a wildcard, which can match several versions or distributions.
 """
 
+import datetime
 import fnmatch
 import pathlib
 import re
@@ -35,6 +37,12 @@ VERSIONS = {
     "tools/packaging/debian/changelog": r"\Avxenstored \((.+)-\d+\)",
     "tools/packaging/vxenstored.spec": r"^Version: (\S+)",
 }
+# The entries of each changelog, and the format of their dates.
+CHANGELOGS = {
+    "CHANGELOG.md": (r"^## (?P<version>\S+) - (?P<date>[\d-]+)$", "%Y-%m-%d"),
+    "tools/packaging/debian/changelog": (r"^vxenstored \((?P<version>[^-]+)(?s:.*?)>  \w+, (?P<date>.{11})", "%d %b %Y"),
+    "tools/packaging/vxenstored.spec": (r"^\* \w+ (?P<date>.{11}) .* - (?P<version>[^-]+)-\d+$", "%b %d %Y"),
+}
 GUIDE = re.compile(r"README\.md|docs/.*\.(md|\d)|tools/packaging/static/README")
 PACKAGE_WILDCARD = re.compile(r"vxenstored[-_]\*|vxenstored[\w.-]*\*[\w.*-]*\.(deb|rpm|tar\.gz)")
 
@@ -49,6 +57,13 @@ def third_party_sign(name):
     if name.endswith(SCRIPT) and any(len(line) > MINIFIED_LINE for line in text.splitlines()):
         return "minified code"
     return None
+
+
+def release_dates(name):
+    """Returns the date of each released version in a changelog."""
+    pattern, date_format = CHANGELOGS[name]
+    return {entry["version"]: datetime.datetime.strptime(entry["date"], date_format).date()
+            for entry in re.finditer(pattern, (ROOT / name).read_text(), re.MULTILINE)}
 
 
 def check():
@@ -72,6 +87,11 @@ def check():
                 for name, pattern in VERSIONS.items()}
     if len(set(versions.values())) > 1:
         yield f"the versions differ: {versions}"
+    for name in CHANGELOGS:
+        dates = release_dates(name)
+        for version, date in release_dates("CHANGELOG.md").items():
+            if dates.get(version) != date:
+                yield f"{name}: expected an entry for {version} on {date}, as in CHANGELOG.md"
 
     for name in sorted(filter(GUIDE.fullmatch, names)):
         for wildcard in PACKAGE_WILDCARD.finditer((ROOT / name).read_text()):
