@@ -181,7 +181,9 @@ class RecordingTest(HistoryTest):
     def test_documents_show_real_output(self):
         def rerun(sample):
             self.load("sample")
-            return f"$ vxs {sample[1]}\n{self.screen(*shlex.split(sample[1]))}"
+            command, _, count = sample[1].partition(" | head -n ")
+            lines = self.screen(*shlex.split(command)).splitlines(keepends=True)
+            return f"$ vxs {sample[1]}\n" + "".join(lines[:int(count)] if count else lines)
 
         for name in ("README.md", "docs/how-to/debug-a-race.md", "docs/how-to/debug-a-vm.md"):
             path = SOURCE / name
