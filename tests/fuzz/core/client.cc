@@ -3,6 +3,7 @@
 #include <sys/socket.h>
 
 #include <array>
+#include <utility>
 
 namespace vxs::fuzz {
 
@@ -40,8 +41,13 @@ void Client::hang_up(int how) {
 }
 
 void Client::check_closed() const {
-  require(read_limit == 0 ? started_ == awaited_.size() : awaited_.empty() && has_seen_end_,
-          kService, "socket {} is not served to its end", id_);
+  // After an oversized message, the daemon does not wait for a full socket to drain (A7).
+  const bool may_miss_replies =
+      read_limit == 0 ||
+      (has_sent_oversized_ && std::cmp_greater_equal(read_after_hang_up_, kSocketBufferBytes));
+  require(may_miss_replies ? started_ == awaited_.size() : awaited_.empty(), kService,
+          "socket {} is not served to its end", id_);
+  require(read_limit == 0 || has_seen_end_, kService, "socket {} is not closed", id_);
 }
 
 void Client::request_reset() {
@@ -81,6 +87,7 @@ std::size_t Client::read_some() {
     require(result > 0 || (result < 0 ? errno == EAGAIN : has_hung_up_), kService,
             "socket {} is closed", id_);
     count = result < 0 ? 0 : static_cast<std::size_t>(result);
+    if (has_hung_up_) read_after_hang_up_ += count;
   }
   has_read_everything_ = count < wanted;
   if (!is_damaged_) received_.append(buffer.data(), count);

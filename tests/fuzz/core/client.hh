@@ -13,6 +13,9 @@
 
 namespace vxs::fuzz {
 
+/// The daemon's send buffer. It is small, so that a slow reader soon has a queue in the daemon.
+inline constexpr int kSocketBufferBytes = 16 * 1024;
+
 class Client {
  public:
   /// A client that is not connected, and ignores send().
@@ -80,6 +83,7 @@ class Client {
   std::deque<Awaited> awaited_;
   std::size_t started_ = 0;    ///< how many of `awaited_` the daemon has read
   std::size_t inherited_ = 0;  ///< how many of those an earlier process has read
+  std::size_t read_after_hang_up_ = 0;
   std::uint32_t last_request_ = 0;
   bool has_read_everything_ = false;
   bool is_damaged_ = false;

@@ -329,8 +329,7 @@ void Host::change_handle(DomId domid) {
 void Host::connect_socket(unsigned index) {
   std::array<int, 2> ends{};
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends.data()) != 0) std::abort();
-  const int buffer_bytes = 16 * 1024;  // so that a slow reader soon has a queue in the daemon
-  ::setsockopt(ends[0], SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof buffer_bytes);
+  ::setsockopt(ends[0], SOL_SOCKET, SO_SNDBUF, &kSocketBufferBytes, sizeof kSocketBufferBytes);
   clients_[index] = Client(daemon().accept(Descriptor(ends[0])), Descriptor(ends[1]));
   model_.on_connect(clients_[index].id());
 }
