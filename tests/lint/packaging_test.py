@@ -40,7 +40,8 @@ VERSIONS = {
 # The entries of each changelog, and the format of their dates.
 CHANGELOGS = {
     "CHANGELOG.md": (r"^## (?P<version>\S+) - (?P<date>[\d-]+)$", "%Y-%m-%d"),
-    "tools/packaging/debian/changelog": (r"^vxenstored \((?P<version>[^-]+)(?s:.*?)>  \w+, (?P<date>.{11})", "%d %b %Y"),
+    "tools/packaging/debian/changelog":
+        (r"^vxenstored \((?P<version>[^-]+)(?s:.*?)>  \w+, (?P<date>.{11})", "%d %b %Y"),
     "tools/packaging/vxenstored.spec": (r"^\* \w+ (?P<date>.{11}) .* - (?P<version>[^-]+)-\d+$", "%b %d %Y"),
 }
 GUIDE = re.compile(r"README\.md|docs/.*\.(md|\d)|tools/packaging/static/README")
