@@ -889,8 +889,8 @@ class Steps {
   void create_home(DomId domid) {
     create(home_of(domid), strings({"n0", 'r' + to_string(domid)}));
     create(home_of(domid) + "/data", strings({'n' + to_string(domid)}));
-    // A real toolstack stops if SET_PERMS fails. This one does not wait for replies, so it would
-    // then declare that a predecessor's permissions are those of the new domain.
+    // libxl removes a predecessor's directory first. This toolstack keeps it, so after a failed
+    // SET_PERMS it would declare that the predecessor's permissions are those of the new domain.
     if (pick_.one_in(3) || has_old_permissions(domid)) return;
     // These let the daemon adopt the domain after the loss of its journal.
     toolstack().send(kWrite, strings({home_of(domid) + "/vm"}) + "/vm/" + host_.uuid(domid));
