@@ -201,7 +201,8 @@ class RecordingTest(HistoryTest):
         result = run("bash", "-c", f"{BUILD}/tools/{command}", cwd=self.directory, env=self.environment)
         self.assertEqual(result.stdout, output)
         [graph] = re.findall(r"^\$ git [^`]*", readme, re.MULTILINE)
-        self.assertIn(graph, (SOURCE / "docs/tutorial.md").read_text("utf-8"), "tutorial_test runs that command")
+        self.assertIn(graph.replace("build/samples/", ""), (SOURCE / "docs/tutorial.md").read_text("utf-8"),
+                      "tutorial_test runs that command, in build/samples")
 
     def test_readme_leads_to_a_diagnosis_a_race_and_a_report(self):
         (self.directory / "build/samples").mkdir(parents=True)
