@@ -77,7 +77,11 @@ SUITES = [
              echo "$old" >"$build/long/old-release"
           """),
     Suite("ctest", "platform", 35, BOTH, "Run every ctest test with its full workload",
-          'unset VXS_SEED; tools/dev/run-ctest --strict "$build" -j $(($(nproc) + 3))'),
+          """unset VXS_SEED
+             part tools/dev/run-ctest --strict "$build" -j $(($(nproc) + 3))
+             # A test must not use the directories of an installed vxenstored.
+             part test -z "$(compgen -G '/run/vxenstored*'; compgen -G '/var/lib/vxenstored*')"
+          """),
     Suite("asan", "platform", 45, BOTH, "Run all tests that support ASan and UBSan",
           "sanitize asan sanitize sanitize_long", needs=("tools",)),
     Suite("tsan", "platform", 11, BOTH, "Run all tests that support TSan",

@@ -17,8 +17,11 @@ std::map<std::string, std::string> environment() {
   const std::string build = support::required_env("VXS_BUILD_DIR");
   support::require_program(build + "/replication/vxenstored-replicate",
                            "ninja vxenstored-replicate");
+  // An agent would otherwise replace the status files and sockets of this machine's own services.
+  static const support::TempDir run_directory;
   return {{"PATH",
-           build + "/daemon:" + build + "/replication:" + build + "/tools:" + std::getenv("PATH")}};
+           build + "/daemon:" + build + "/replication:" + build + "/tools:" + std::getenv("PATH")},
+          {"XENSTORED_RUNDIR", run_directory.path()}};
 }
 
 }  // namespace
