@@ -14,6 +14,7 @@
 #include "tests/integration/daemon/update/swap/crash_points_fixture.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/stock_daemon.hh"
+#include "tests/support/xen_program.hh"
 
 namespace vxs::test {
 namespace {
@@ -175,10 +176,17 @@ TEST_F(FailedTakeover, H7_LaterStartDoesNotServeTheStaleState) {
 TEST_F(FailedTakeover, H7_ResumesTheDaemonThatEnableHasNamed) {
   const std::string elsewhere = dir() + "/xenstored-elsewhere";
   std::filesystem::copy_file(stock_binary(), elsewhere);
+  std::filesystem::remove(dir() + "/previous-daemon");
   std::filesystem::create_symlink(elsewhere, dir() + "/previous-daemon");
   WireClient requester = client();
   ASSERT_EQ(live_update(requester, failing_vxenstored(host(), LateFault::kException)), "OK");
   EXPECT_EQ(program(), std::filesystem::canonical(elsewhere).string());
+}
+
+TEST_F(FailedTakeover, H7_FindsTheInstalledDaemonWithoutALink) {
+  support::require_installed_xen_utils();
+  ASSERT_TRUE(std::filesystem::remove(dir() + "/previous-daemon"));
+  EXPECT_THAT(attempt(vxenstored_binary(), "-N --no-such-option"), HasSubstr("no-such-option"));
 }
 
 TEST_F(FailedTakeover, H7_NeverGoesBackOnceReady) {
