@@ -20,8 +20,10 @@ class RetentionTest(unittest.TestCase):
             self.host.sync()
             self.host.advance(8 * DAY)
             self.host.write("/week", week)
-            for i in range(mib * 256):
-                self.host.write(f"/fill/{i % 64}", os.urandom(2000).hex())
+            for _ in range(mib):
+                for i in range(256):
+                    self.host.write(f"/fill/{i % 64}", os.urandom(2000).hex())
+                self.host.sync()  # A container's journal is small, so a lagging history would get a gap.
         self.host.sync()
 
     def weeks(self):
