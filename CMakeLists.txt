@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(vxenstored VERSION 0.6.0 LANGUAGES C CXX)
+project(vxenstored VERSION 0.7.0 LANGUAGES C CXX)
 
 # CMakePresets.json has the usual configurations: dev, release, asan, tsan, fuzz and coverage.
 option(BUILD_TESTING "Build the tests" ON)

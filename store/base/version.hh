@@ -15,7 +15,7 @@ namespace vxs {
 [[nodiscard]] std::string_view version() noexcept;
 
 /// The oldest release that this one can update, manage or share a pool with.
-inline constexpr char kPreviousRelease[] = "0.5.0";
+inline constexpr char kPreviousRelease[] = "0.6.0";
 
 /// Fails with kRejected if `other`, the version() of a daemon, predates kPreviousRelease. An empty
 /// version is unknown, and passes.
