@@ -72,7 +72,7 @@ SUITES = [
     Suite("bookworm", "platform", 20, BOTH,
           "Run both README commands on a new Debian 12, with a container's privileges",
           "tests/system/packages/on_debian --new --ccache --as container bookworm"),
-    Suite("old-release", "platform", 10, BOTH, "Build 0.5.0 from the Git history",
+    Suite("old-release", "platform", 10, BOTH, "Build 0.6.0 from the Git history",
           """old=${VXS_OLD_BUILD_DIR:-$(tests/integration/daemon/update/releases/build-old "$build")}
              echo "$old" >"$build/long/old-release"
           """),
@@ -99,14 +99,14 @@ SUITES = [
     Suite("host-13", "platform", 95, ONE, "Test the package on an emulated Debian 13 Xen host",
           "on_hosts 13 run", needs=("build", "package-13")),
 
-    Suite("upgrade", "platform", 11, ONE, "Upgrade stores and a pool from 0.5.0; return after failed updates",
+    Suite("upgrade", "platform", 11, ONE, "Upgrade stores and a pool from 0.6.0; return after failed updates",
           """use_old_release
              part upgrade_test
              part python3 tests/integration/daemon/update/releases/downgrade_test.py
              part python3 tests/integration/year/year_test.py --upgrade-from "$VXS_OLD_BUILD_DIR"
              part /usr/bin/python3 tests/system/etcd/pool_upgrade_test.py
              part /usr/bin/python3 tests/system/etcd/ha_history_test.py -k upgrade""", needs=("old-release",)),
-    Suite("host-upgrade", "platform", 20, ONE, "Upgrade an emulated Xen host from 0.5.0, with running guests",
+    Suite("host-upgrade", "platform", 20, ONE, "Upgrade an emulated Xen host from 0.6.0, with running guests",
           'use_old_release; on_hosts 12 run --upgrade-from "$VXS_OLD_BUILD_DIR"',
           needs=("package", "old-release"), locks="hosts-12"),
     Suite("host", "platform", 85, ONE, "Test the package on an emulated Debian 12 Xen host",
@@ -230,7 +230,7 @@ SUITES = [
           "sized size history_process_integration_test --gtest_filter='DiskCost.*'", 1640),
     Suite("xen-start-cost", "perf", 2, BOTH, "Compare the CPU time of a VM start with the stock daemons on Xen",
           'tests/system/xen/start-cost "$build"'),
-    Suite("benchmark", "perf", 22, ALONE, "Compare with the stock daemons and 0.5.0, and check the targets",
+    Suite("benchmark", "perf", 22, ALONE, "Compare with the stock daemons and 0.6.0, and check the targets",
           'use_old_release; tests/bench/publish "$build"', needs=("old-release",)),
     Suite("thresholds", "perf", 10, ALONE, "Check delays under attack; time a failover, and a stop after {} writes",
           """part conformance_test --gtest_filter='*J14_Bad*'

@@ -5,7 +5,7 @@
 # If the macro `built` is defined, the binaries in that build directory are packaged without
 # rebuilding them (`tools/package rpm --built`).
 Name: vxenstored
-Version: 0.6.0
+Version: 0.7.0
 Release: 1%{?dist}
 Summary: Crash-safe Xenstore daemon with Git history
 # The web UI contains Preact (MIT) and htm (Apache-2.0). See tools/packaging/debian/copyright.
@@ -154,6 +154,9 @@ fi
 %{_mandir}/man8/vxenstored-replicate.8*
 
 %changelog
+* Tue Jan 05 2027 vxenstored maintainers <maintainers@vxenstored.example> - 0.7.0-1
+- See CHANGELOG.md in the source tarball.
+
 * Mon Jan 04 2027 vxenstored maintainers <maintainers@vxenstored.example> - 0.6.0-1
 - See CHANGELOG.md in the source tarball.
 

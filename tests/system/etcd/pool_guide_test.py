@@ -454,7 +454,7 @@ class Variants(PoolTest):
                            for name in self.machines))
         e.refuses("vxs pool create 10.0.0.5", "already sets 'etcd'")
 
-    @unittest.skipUnless("VXS_OLD_BUILD_DIR" in os.environ, "needs a build of 0.5.0")
+    @unittest.skipUnless("VXS_OLD_BUILD_DIR" in os.environ, "needs a build of 0.6.0")
     def test_pool_of_the_previous_release_keeps_its_copies_and_gets_a_new_ca(self):
         old = pathlib.Path(os.environ["VXS_OLD_BUILD_DIR"]).absolute()
         a, b, witness = machines = list(map(self.boot, ["host-a", "host-b", "witness"]))

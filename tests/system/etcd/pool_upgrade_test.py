@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""Upgrades a pool of 0.5.0 one host at a time, as docs/how-to/pool.md describes, and downgrades it.
+"""Upgrades a pool of 0.6.0 one host at a time, as docs/how-to/pool.md describes, and downgrades it.
 
-VXS_OLD_BUILD_DIR is a build of 0.5.0, whose programs age the stores and create the pool.
+VXS_OLD_BUILD_DIR is a build of 0.6.0, whose programs age the stores and create the pool.
 `tests/long upgrade` runs this test.
 """
 

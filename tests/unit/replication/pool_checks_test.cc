@@ -239,7 +239,7 @@ TEST_F(PoolChecks, HostThatIsNotAMemberIsReportedWithItsLocks) {
 TEST_F(PoolChecks, UnsupportedReleaseIsReportedEvenIfItsHostIsDown) {
   store("a").xenstore.version = kPreviousRelease;
   store("b").xenstore.version = "0.10.0+g0123456789ab";
-  store("c").xenstore.version = "0.4.0+g0123456789ab";
+  store("c").xenstore.version = "0.5.0+g0123456789ab";
   EXPECT_EQ(after(2), "pool-misconfigured");
   EXPECT_THAT(message(), HasSubstr("c has an unsupported release"));
   silent_ = {"c"};

@@ -63,7 +63,7 @@ vxs_add_test(unsupported_release
 
 vxs_preload_library(hang_before_ready releases/hang_before_ready.cc)
 
-# Needs a build of 0.5.0, so only `tests/long upgrade` runs it.
+# Needs a build of 0.6.0, so only `tests/long upgrade` runs it.
 vxs_test_program(upgrade_test
   SOURCES
     releases/upgrade_test.cc

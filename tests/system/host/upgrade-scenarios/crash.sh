@@ -1,4 +1,4 @@
-# Before the update, a crash restarts 0.5.0, and a killed supervisor starts the new version
+# Before the update, a crash restarts 0.6.0, and a killed supervisor starts the new version
 # after: install
 # shellcheck shell=bash
 crash "$(daemon_pid)"

@@ -1,4 +1,4 @@
-# A deliberate downgrade disturbs no client, and 0.5.0 continues the history
+# A deliberate downgrade disturbs no client, and 0.6.0 continues the history
 # after: update
 # shellcheck shell=bash
 check 'an invalid request fails, and leaves a refusal in the journal' not store write '/tests/a b' x

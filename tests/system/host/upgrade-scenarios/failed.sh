@@ -1,4 +1,4 @@
-# An update that hangs at its last step returns to 0.5.0
+# An update that hangs at its last step returns to 0.6.0
 # after: install
 # shellcheck shell=bash
 is_hanging() { journalctl --unit vxenstored --output cat --lines 20 | grep -x /run/hang; }

@@ -1,4 +1,4 @@
-# The new package leaves 0.5.0 running, and the new vxs works with it
+# The new package leaves 0.6.0 running, and the new vxs works with it
 # after: old
 # shellcheck shell=bash
 # Prepare for the scenario `failed`. The library has no effect until /run/hang exists.
@@ -21,7 +21,7 @@ shows() { # REGEX ARGUMENT...
   output=$(vxs "${@:2}") || { echo "$output" && false; }
   check "vxs ${*:2}" matches "$output" "$1"
 }
-shows '0\.5\.0\+ged00f8e6' status
+shows '0\.6\.0\+gc88fb1a4' status
 shows max-size status --history
 shows 'aged175' vms
 shows '^second ' why second

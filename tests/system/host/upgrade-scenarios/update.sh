@@ -1,4 +1,4 @@
-# vxenstored-enable updates 0.5.0 without disturbing a client
+# vxenstored-enable updates 0.6.0 without disturbing a client
 # after: failed
 # shellcheck shell=bash
 transparently vxenstored-enable

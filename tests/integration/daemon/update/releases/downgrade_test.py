@@ -1,4 +1,4 @@
-"""Follows "Downgrade to 0.5.0" in docs/how-to/upgrade.md. VXS_OLD_BUILD_DIR is a build of 0.5.0."""
+"""Follows "Downgrade to 0.6.0" in docs/how-to/upgrade.md. VXS_OLD_BUILD_DIR is a build of 0.6.0."""
 
 import os
 import shutil
@@ -46,7 +46,7 @@ class Downgrade(unittest.TestCase):
         host.client.take_events(at_least=1)
         host.write("/vm-data/user-data", "private")
         host.sync()
-        wait_until(lambda: program.samefile(f"/proc/{host.supervisor.pid}/exe"), "the supervisor is 0.5.0")
+        wait_until(lambda: program.samefile(f"/proc/{host.supervisor.pid}/exe"), "the supervisor is 0.6.0")
         self.assertEqual(host.vxs("read", "web1:data/note").stdout, "kept\n")
         self.assertIn("<redacted>", host.vxs("log", "/vm-data/user-data").stdout)
 

@@ -1,5 +1,5 @@
-// Tests live update from 0.5.0 to this build, and the return to 0.5.0 after a failed update.
-// `tests/long upgrade` builds 0.5.0 and sets VXS_OLD_BUILD_DIR.
+// Tests live update from 0.6.0 to this build, and the return to 0.6.0 after a failed update.
+// `tests/long upgrade` builds 0.6.0 and sets VXS_OLD_BUILD_DIR.
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -26,7 +26,7 @@ using support::required_env;
 using testing::HasSubstr;
 using testing::Not;
 
-/// The installed programs, which are initially those of 0.5.0.
+/// The installed programs, which are initially those of 0.6.0.
 class Installation {
  protected:
   Installation() { install(old_build_); }
@@ -52,7 +52,7 @@ class Installation {
   const std::string old_build_ = required_env("VXS_OLD_BUILD_DIR");
   const std::string new_build_ = required_env("VXS_BUILD_DIR");
   const std::string config_ =
-      required_env("VXS_SOURCE_DIR") + "/tests/integration/daemon/update/releases/0.5.0.toml";
+      required_env("VXS_SOURCE_DIR") + "/tests/integration/daemon/update/releases/0.6.0.toml";
   const support::TempDir dir_{support::scratch_parent()};
   const std::string program_ = dir_.path() + "/vxenstored";
   const std::string crash_file_ = dir_.path() + "/crash-at-start";
@@ -125,7 +125,7 @@ class Upgrade : public Installation,
     }));
   }
 
-  /// Stops the main thread of 0.5.0 at a crash point, until the result is destroyed.
+  /// Stops the main thread of 0.6.0 at a crash point, until the result is destroyed.
   CrashPointTracer stop_at(const std::string& point) const {
     return {daemon(), daemon_binary(),
             preserved::read_crash_points(old_build_ + "/daemon/vxenstored").at(point),
