@@ -16,10 +16,6 @@ namespace vxs::client {
 
 using WireJson = nlohmann::json;
 
-/// A column that older daemons do not send.
-template <typename T>
-concept OptionalColumn = requires(const T& value) { value.has_value(); };
-
 /// Strings are escaped, because JSON cannot hold arbitrary bytes. Fractions keep one decimal. A
 /// struct becomes the array of its columns().
 template <typename T>
@@ -30,8 +26,6 @@ template <typename T>
     return std::round(value * 10) / 10;
   } else if constexpr (std::integral<T>) {
     return value;
-  } else if constexpr (OptionalColumn<T>) {
-    return value ? encode(*value) : WireJson();
   } else if constexpr (requires { value.begin(); }) {
     WireJson array = WireJson::array();
     for (const auto& element : value) array.push_back(encode(element));
@@ -58,8 +52,6 @@ template <typename T>
                           : json.is_number_integer() && std::in_range<T>(json.get<std::int64_t>());
     if (!fits) return false;
     json.get_to(value);
-  } else if constexpr (OptionalColumn<T>) {
-    return json.is_null() || decode(json, value.emplace());
   } else if (!json.is_array()) {
     return false;
   } else if constexpr (requires { value.begin(); }) {
@@ -68,9 +60,7 @@ template <typename T>
     }
   } else {
     std::size_t i = 0;
-    const auto next = [&]<typename Column>(Column& column) {
-      return i < json.size() ? decode(json[i++], column) : OptionalColumn<Column>;
-    };
+    const auto next = [&](auto& column) { return i < json.size() && decode(json[i++], column); };
     return std::apply([&](auto&... column) { return (next(column) && ...); }, T::columns(value));
   }
   return true;

@@ -1,8 +1,8 @@
 // The lists that the daemon reports to `vxs watches`, `vxs quota` and `vxs top`.
 //
 // A reply has one line of JSON for each entry that fits: the array of the entry's columns(),
-// without names because a reply holds only 4096 bytes. Add new columns at the end, as
-// std::optional, because older daemons do not send them.
+// without names because a reply holds only 4096 bytes. Add new columns at the end, where
+// older readers ignore them.
 #pragma once
 
 #include <cstdint>
@@ -133,7 +133,7 @@ struct ClientActivity {
   double requests_per_second = 0;  ///< Over the last 5 to 10 s.
   /// An estimate from a sample of the recent requests. Empty if no path stands out.
   std::string most_read_path{};
-  std::optional<std::vector<CallerActivity>> callers{};  ///< 0.5.0 does not send this.
+  std::vector<CallerActivity> callers{};
   static auto columns(auto& s) {
     return std::tie(s.domid, s.incarnation, s.command, s.requests, s.errors, s.refusals,
                     s.requests_per_second, s.most_read_path, s.callers);
@@ -142,7 +142,7 @@ struct ClientActivity {
 };
 
 /// The CONTROL command whose reply is a page of SocketHolder. Its optional argument is the position
-/// of the first process to list. 0.5.0 does not have it.
+/// of the first process to list.
 inline constexpr const char* kSocketsCommand = "vxs-sockets";
 
 /// The open socket connections of one process.

@@ -22,7 +22,7 @@
 namespace vxs::client {
 
 /// The CONTROL command whose reply is a Status. It also makes the daemon publish its history,
-/// unless it has the argument kNoPublishArgument, which 0.5.0 rejects with EINVAL.
+/// unless it has the argument kNoPublishArgument.
 inline constexpr const char* kStatusCommand = "vxs-status";
 inline constexpr const char* kNoPublishArgument = "no-publish";
 

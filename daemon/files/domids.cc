@@ -22,9 +22,7 @@ Result<void> choose_domids(config::Config& config, const config::GivenDomids& gi
 
   process::HostDomids domids{.store = store, .control = control.value_or(0)};
   if (choice != DomidChoice::kFirst) {
-    // Version 0.5.0 kept no record. It queried only its own domid, and only if --event was given.
-    const process::HostDomids unrecorded{.store = config.event_port != 0 ? store : DomId{0}};
-    const auto previous = process::recorded_domids(config.socket_path).value_or(unrecorded);
+    const auto previous = process::recorded_domids(config.socket_path).value_or(domids);
     domids = {.store = given.store.value_or(previous.store),
               .control = given.control.value_or(previous.control)};
     if (domids.store != store || domids.control != control) {

@@ -24,8 +24,7 @@ std::string_view sharing_name(Sharing sharing) {
 }
 
 std::string format_offer(const Offer& offer) {
-  // 0.5.0 requires the last field, which this release ignores.
-  return fmt::format("sharing={} stamp={} age-us={} redacted=0", sharing_name(offer.sharing),
+  return fmt::format("sharing={} stamp={} age-us={}", sharing_name(offer.sharing),
                      offer.state.stamp.empty() ? "-" : offer.state.stamp,
                      std::min(offer.state.age_us, kMaxPeerNumber));
 }

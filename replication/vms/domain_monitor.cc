@@ -131,15 +131,11 @@ class Connection {
 
   /// Returns the version of vxenstored, or "" for a stock daemon, which lacks the control command.
   std::string query_version() {
-    // 0.5.0 rejects the argument.
-    for (std::string arguments : {std::string(client::kNoPublishArgument) + '\0', std::string()}) {
-      std::string command = client::kStatusCommand;
-      const client::MallocPtr<char> status(
-          xs_control_command(handle_.get(), command.data(), arguments.data(),
-                             static_cast<unsigned>(arguments.size())));
-      if (status) return client::parse_status(status.get()).version.value_or("");
-    }
-    return "";
+    std::string command = client::kStatusCommand;
+    std::string arguments = std::string(client::kNoPublishArgument) + '\0';
+    const client::MallocPtr<char> status(xs_control_command(
+        handle_.get(), command.data(), arguments.data(), static_cast<unsigned>(arguments.size())));
+    return status ? client::parse_status(status.get()).version.value_or("") : "";
   }
 
   bool handle_event(char** event) {

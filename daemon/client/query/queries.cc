@@ -139,12 +139,9 @@ Result<Status> query_daemon_status(const std::string& socket, std::chrono::milli
                                    Publish publish) {
   const std::string arguments =
       publish == Publish::kNo ? std::string(kNoPublishArgument) + '\0' : "";
-  auto reply = send_control_command(socket, kStatusCommand, arguments, timeout);
-  // 0.5.0 rejects the argument with the same error as a stock daemon.
-  if (!reply && !arguments.empty() && is_stock_daemon_error(reply.error()))
-    reply = send_control_command(socket, kStatusCommand, {}, timeout);
-  if (!reply) return tl::unexpected(reply.error());
-  Status status = parse_status(*reply);
+  const std::string reply =
+      VXS_TRY(send_control_command(socket, kStatusCommand, arguments, timeout));
+  Status status = parse_status(reply);
   if (!status.version) return not_vxenstored_error(socket);
   return status;
 }

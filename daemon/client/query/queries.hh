@@ -43,8 +43,7 @@ inline constexpr std::chrono::milliseconds kReplyTimeout{5000};
 /// query can cause another one to be omitted.
 [[nodiscard]] Result<std::vector<ClientActivity>> query_client_activity(const std::string& socket);
 
-/// Returns the processes that have open socket connections, with the same limitation. The error
-/// from 0.5.0 satisfies is_stock_daemon_error().
+/// Returns the processes that have open socket connections, with the same limitation.
 [[nodiscard]] Result<std::vector<SocketHolder>> query_socket_holders(const std::string& socket);
 
 /// Returns the open transactions of all clients. If they need several replies, a transaction that

@@ -108,9 +108,9 @@ TEST(CopyFiles, LimitDoesNotShrinkWithTheFileSystem) {
 }
 
 TEST(CopyInventory, ExchangesOffersWithThePreviousRelease) {
-  const std::string text = "sharing=in-memory stamp=a1 age-us=5 redacted=0";
+  const std::string text = "sharing=in-memory stamp=a1 age-us=5";
   EXPECT_EQ(parse_offer(text).value().sharing, Sharing::kInMemory);
-  EXPECT_EQ(format_offer(parse_offer(text).value()), text);
+  EXPECT_EQ(format_offer(parse_offer(text + " redacted=0").value()), text);
 }
 
 TEST(CopyInventory, RejectsHostileEntries) {
@@ -124,7 +124,7 @@ TEST(CopyInventory, RejectsHostileEntries) {
   // One host's dates must not invalidate the whole list.
   EXPECT_TRUE(
       parse_inventory(format_inventory({{"a", {.offer = {.state = {.age_us = INT64_MAX}}}}})));
-  EXPECT_FALSE(parse_offer("sharing=future stamp=a1 age-us=5 redacted=0"));
+  EXPECT_FALSE(parse_offer("sharing=future stamp=a1 age-us=5"));
 }
 
 }  // namespace

@@ -309,12 +309,9 @@ class ReportWriter {
       client.vm_name = is_covered ? anonymiser_.vm_name(client.vm_name) : "";
       activity.most_read_path = is_covered ? anonymiser_.path(activity.most_read_path) : "";
       activity.command = anonymiser_.program(activity.command);
-      if (!activity.callers) continue;
-      for (auto& caller : *activity.callers) caller.command = anonymiser_.program(caller.command);
+      for (auto& caller : activity.callers) caller.command = anonymiser_.program(caller.command);
     }
-    if (load->holders) {
-      for (auto& holder : *load->holders) holder.command = anonymiser_.program(holder.command);
-    }
+    for (auto& holder : load->holders) holder.command = anonymiser_.program(holder.command);
     const Descriptor file(::memfd_create("load", MFD_CLOEXEC));
     if (!file) return os_error("cannot capture the output of a command", errno);
     Output out(ColourMode::kNever, file.get());

@@ -297,7 +297,6 @@ class SummaryWriter {
                               number(daemon.pid), state(daemon.supervisor),
                               count(daemon.restarts, "restart")));
     if (!sees_zombies(daemon)) row("", "cannot check for zombie domains");
-    if (daemon.rings && !daemon.cut_off_guests) row("", "too old to report guests that it cut off");
   }
 
   void write_replicator(const client::ReplicatorStatus& replicator) {

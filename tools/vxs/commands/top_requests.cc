@@ -69,7 +69,7 @@ std::vector<DaemonLoad::Holder> group_socket_holders(
 void add_open_sockets(DaemonLoad& load) {
   // This query is itself a request, so the last client is a socket client.
   const DomId domid = load.clients.empty() ? DomId{0} : load.clients.back().activity.domid;
-  for (const DaemonLoad::Holder& holder : *load.holders) {
+  for (const DaemonLoad::Holder& holder : load.holders) {
     auto found = std::ranges::find_if(load.clients, [&](const DaemonLoad::Client& client) {
       return client.activity.command == holder.command;
     });
@@ -77,7 +77,6 @@ void add_open_sockets(DaemonLoad& load) {
       found = load.clients.emplace(found);
       found->activity.domid = domid;
       found->activity.command = holder.command;
-      found->activity.callers.emplace();
     }
     found->connections = holder.connections;
   }
@@ -91,28 +90,23 @@ void select_load(DaemonLoad& load, const AuthorFilter& author) {
       return author.matches(caller_label(caller), activity.domid);
     };
     return !author.matches(activity_label(client), activity.domid) &&
-           !(activity.callers && std::ranges::any_of(*activity.callers, is_selected));
+           std::ranges::none_of(activity.callers, is_selected);
   });
-  if (!load.holders) return;
-  std::erase_if(*load.holders, [&](const DaemonLoad::Holder& holder) {
+  std::erase_if(load.holders, [&](const DaemonLoad::Holder& holder) {
     return std::ranges::none_of(load.clients, [&](const DaemonLoad::Client& client) {
       return client.activity.command == holder.command;
     });
   });
 }
 
-Json activity_json(const DaemonLoad::Client& client, bool has_connections) {
+Json activity_json(const DaemonLoad::Client& client) {
   const client::ClientActivity& activity = client.activity;
-  Json callers;
-  if (activity.callers) {
-    callers = Json::array();
-    for (const client::CallerActivity& caller : *activity.callers) {
-      callers.push_back(
-          {{"command", protocol::escaped(caller.command)},
-           {"pid", caller.pid == 0 ? Json() : Json(caller.pid)},
-           {"estimated_requests_per_second", std::llround(caller.requests_per_second)},
-           {"estimated_requests", caller.requests}});
-    }
+  Json callers = Json::array();
+  for (const client::CallerActivity& caller : activity.callers) {
+    callers.push_back({{"command", protocol::escaped(caller.command)},
+                       {"pid", caller.pid == 0 ? Json() : Json(caller.pid)},
+                       {"estimated_requests_per_second", std::llround(caller.requests_per_second)},
+                       {"estimated_requests", caller.requests}});
   }
   return {{"client", activity_label(client)},
           {"domid", activity.domid},
@@ -123,7 +117,7 @@ Json activity_json(const DaemonLoad::Client& client, bool has_connections) {
           {"refused_requests", activity.refusals},
           {"most_read_path", or_null(protocol::escaped(activity.most_read_path))},
           {"callers", callers},
-          {"open_sockets", has_connections ? Json(client.connections) : Json()}};
+          {"open_sockets", client.connections}};
 }
 
 void write_activity_table(Output& out, const std::vector<DaemonLoad::Client>& clients) {
@@ -135,8 +129,7 @@ void write_activity_table(Output& out, const std::vector<DaemonLoad::Client>& cl
     table.add(fmt::format("{:.1f}", activity.requests_per_second), activity.requests,
               activity.errors, activity.refusals, activity_label(client),
               path.empty() ? "-" : path);
-    if (!activity.callers) continue;
-    for (const client::CallerActivity& caller : *activity.callers) {
+    for (const client::CallerActivity& caller : activity.callers) {
       table.add(fmt::format("~{:.1f}", caller.requests_per_second),
                 fmt::format("~{}", caller.requests), "", "", "  run by " + caller_label(caller),
                 "-");
@@ -165,12 +158,9 @@ Result<DaemonLoad> query_daemon_load(Context& context, const AuthorFilter& autho
   DaemonLoad load;
   for (client::ClientActivity& activity : activities)
     load.clients.push_back({.activity = std::move(activity)});
-  if (const auto processes = client::query_socket_holders(location.socket)) {
-    load.holders = group_socket_holders(*processes);
-    add_open_sockets(load);
-  } else if (!client::is_stock_daemon_error(processes.error())) {
-    return tl::make_unexpected(processes.error());
-  }
+  const auto processes = VXS_TRY(client::query_socket_holders(location.socket));
+  load.holders = group_socket_holders(processes);
+  add_open_sockets(load);
   if (!author.selects_all()) {
     read_guest_names(location.socket, load.clients);
     select_load(load, author);
@@ -183,12 +173,12 @@ Result<DaemonLoad> query_daemon_load(Context& context, const AuthorFilter& autho
   load.client_count = load.clients.size();
   for (DaemonLoad::Client& client : load.clients) {
     load.requests_per_second += client.activity.requests_per_second;
-    if (auto& callers = client.activity.callers) std::ranges::sort(*callers, std::greater(), rank);
+    std::ranges::sort(client.activity.callers, std::greater(), rank);
   }
   std::ranges::stable_sort(load.clients, std::greater(),
                            [&](const DaemonLoad::Client& client) { return rank(client.activity); });
   if (limit != 0 && load.clients.size() > limit) load.clients.resize(limit);
-  if (limit != 0 && load.holders && load.holders->size() > limit) load.holders->resize(limit);
+  if (limit != 0 && load.holders.size() > limit) load.holders.resize(limit);
   if (author.selects_all()) read_guest_names(location.socket, load.clients);
   return load;
 }
@@ -197,11 +187,7 @@ void write_daemon_load(Output& out, const DaemonLoad& load) {
   out.write(fmt::format("{:.1f} requests/s now from {}; totals since the daemon started\n",
                         load.requests_per_second, plural(load.client_count, "client")));
   write_activity_table(out, load.clients);
-  if (!load.holders) {
-    out.write("The running daemon is too old to report calling scripts and open sockets.\n");
-  } else if (!load.holders->empty()) {
-    write_holder_table(out, *load.holders);
-  }
+  if (!load.holders.empty()) write_holder_table(out, load.holders);
 }
 
 Result<void> print_top_requests(Context& context, const AuthorFilter& author, std::uint64_t limit) {
@@ -211,7 +197,7 @@ Result<void> print_top_requests(Context& context, const AuthorFilter& author, st
     return {};
   }
   for (const DaemonLoad::Client& client : load.clients)
-    context.out.write(json_line("client", activity_json(client, load.holders.has_value())));
+    context.out.write(json_line("client", activity_json(client)));
   return {};
 }
 

@@ -3,7 +3,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -28,7 +27,7 @@ struct DaemonLoad {
   };
 
   std::vector<Client> clients;  ///< By request rate, and idle clients by their requests.
-  std::optional<std::vector<Holder>> holders;  ///< Most sockets first; nullopt from 0.5.0.
+  std::vector<Holder> holders;  ///< Most sockets first.
   /// These two include the clients beyond the limit.
   std::size_t client_count = 0;
   double requests_per_second = 0;

@@ -346,7 +346,6 @@ TEST_F(DetectedDomids, F14_RestartKeepsDomidsWhateverXenReports) {
   }
 }
 
-// Version 0.5.0 acted as dom0 without these options, and left the same files.
 TEST_F(DetectedDomids, F14_KeepsStoreOfPredecessorThatActedAsDom0) {
   boot("4.21", "3", {"--master-domid", "0", "--priv-domid", "0"});
   daemon_->options().args = {"--history", "off"};

@@ -34,11 +34,8 @@ TEST(ListText, IgnoresAdditionalColumns) {
   EXPECT_TRUE(Page<OwnedSubtree>::parse("").value().entries.empty());
 }
 
-TEST(ListText, CallersAreOptional) {
-  const auto old = Page<ClientActivity>::parse(R"([0,0,"xl",1,2,3,4.0,"/a"])").value();
-  ClientActivity activity = old.entries.at(0);
-  EXPECT_EQ(activity.callers, std::nullopt);
-  activity.callers.emplace().push_back({"a\tb", 5, 6, 7.5});
+TEST(ListText, KeepsNestedEntries) {
+  const ClientActivity activity{.command = "xl", .callers = {{"a\tb", 5, 6, 7.5}}};
   EXPECT_EQ(Page<ClientActivity>::parse(to_text(activity)).value().entries.at(0), activity);
 }
 
