@@ -41,6 +41,9 @@ vxs_add_test(packaging PYTHON packaging_test.py)
 # Each sleep in a test states its reason, and the Python tests use the shared fixtures.
 vxs_add_test(sleeps PYTHON sleeps_test.py)
 
+# A finding in a new source, header, test or Python module fails the lint.
+vxs_add_test(lint_new PYTHON lint_new_test.py)
+
 # The summary of tools/check reports the skipped tests.
 vxs_add_test(run_ctest PYTHON run_ctest_test.py)
 

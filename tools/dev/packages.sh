@@ -48,7 +48,7 @@ command -v npm >/dev/null || node_packages=(nodejs npm)
 # For the sanitizers, the fuzzers, tools/dev/lint, the instruction counts and the model.
 analysis_packages=(
   "clang-$clang" "clang-tidy-$clang" "clang-format-$clang" "libclang-rt-$clang-dev"
-  "lld-$clang" "llvm-$clang" ccache valgrind shellcheck flake8 spin "${node_packages[@]}")
+  "lld-$clang" "llvm-$clang" ccache valgrind shellcheck flake8 mypy spin "${node_packages[@]}")
 
 # For building vxenstored-replicate.
 grpc_packages=(libgrpc++-dev protobuf-compiler-grpc)
