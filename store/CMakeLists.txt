@@ -155,6 +155,7 @@ vxs_library(vxs_history
     history/reader/load_tree.cc
     history/reader/name_search.cc
     history/reader/path_trace.cc
+    history/reader/periods.cc
     history/reader/races.cc
     history/reader/refusals.cc
     history/reader/repository.cc

@@ -140,7 +140,7 @@ std::string MissingRange::describe() const {
 Result<std::vector<MissingRange>> find_removed(const Repository& repository, const ObjectId& newest,
                                                const ChainQuery& query) {
   std::vector<MissingRange> ranges;
-  if (repository.shallow().empty()) return ranges;
+  if (!repository.may_have_boundaries()) return ranges;
   std::vector<ObjectId> candidates;
   VXS_TRY(walk_index_parts(repository, newest,
                            [&](const IndexPart& part, std::size_t, const CommitIdLookup& id_of) {
@@ -302,7 +302,7 @@ Result<std::vector<MissingPeriod>> list_missing_periods(const Repository& reposi
 }
 
 Result<std::optional<MissingRange>> find_removed_record(const Repository& repository, Seq seq) {
-  if (seq == 0 || repository.shallow().empty()) return std::nullopt;
+  if (seq == 0 || !repository.may_have_boundaries()) return std::nullopt;
   const ObjectId head = VXS_TRY(repository.main_head());
   const auto ranges =
       VXS_TRY(find_removed(repository, head, {.after_seq = seq - 1, .up_to_seq = seq}));

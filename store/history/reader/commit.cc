@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <deque>
 #include <set>
+#include <span>
 #include <tuple>
 #include <utility>
 
@@ -49,6 +50,22 @@ Result<std::optional<CommitHead>> find_commit_before_hole(const Repository& repo
   return found;
 }
 
+/// Returns a commit of the daemon with the tree and the dates of `stored`.
+std::string format_replacement(const ParsedCommit& stored, std::span<const ObjectId> parents,
+                               const CommitMessage& message) {
+  const std::string daemon = format_daemon_identity(stored.host);
+  std::string text;
+  append_commit(text, {.tree = stored.tree,
+                       .parents = parents,
+                       .author = daemon,
+                       .author_time = stored.author_time,
+                       .committer = daemon,
+                       .committer_time = stored.committer_time,
+                       .latest_time = stored.latest_time,
+                       .message = message.format()});
+  return text;
+}
+
 std::string format_boundary_snapshot(const CommitHead& boundary, const ParsedCommit& stored,
                                      const std::optional<CommitHead>& before) {
   CommitMessage message{.after_seq = boundary.seq,
@@ -67,17 +84,15 @@ std::string format_boundary_snapshot(const CommitHead& boundary, const ParsedCom
   if (boundary.gap)
     subject += fmt::format(" ({})", find_trailer(stored.message, TrailerKey::kReason));
   message.subject = subject;
-  const std::string daemon = format_daemon_identity(stored.host);
-  std::string text;
-  append_commit(text, {.tree = stored.tree,
-                       .parents = parents,
-                       .author = daemon,
-                       .author_time = stored.author_time,
-                       .committer = daemon,
-                       .committer_time = stored.committer_time,
-                       .latest_time = stored.latest_time,
-                       .message = message.format()});
-  return text;
+  return format_replacement(stored, parents, message);
+}
+
+/// Returns the gap commit `stored`, with the part of the gap that is left after `before`.
+std::string format_narrowed_gap(const ParsedCommit& stored, const CommitHead& before) {
+  CommitMessage message = CommitMessage::parse_strict(stored.message);
+  if (message.gap) message.gap->first = std::min(before.seq + 1, message.gap->last);
+  message.missing_changes.reset();
+  return format_replacement(stored, {&before.id, 1}, message);
 }
 
 /// Returns the value of a node as a `Request:` line shows it, or "" if there is no such node.
@@ -211,19 +226,29 @@ Result<CommitHead> parse_commit_head(const ObjectId& id, std::string_view bytes)
 Result<std::string> read_commit_text(const Repository& repository, const ObjectId& id) {
   auto text = repository.object(id, GIT_OBJECT_COMMIT);
   const auto& shallow = repository.shallow();
-  if (!text || shallow.empty()) return text;
+  if (!text || !repository.may_have_boundaries()) return text;
   const auto stored = store::parse_commit(*text);
-  if (!stored || stored->parents.empty()) return text;
+  if (!stored) return text;
+  std::optional<CommitHead> before;
+  const bool is_start = stored->parents.empty() || shallow.contains(id);
+  if (repository.has_periods() && (is_start || gap_trailer(stored->message))) {
+    if (const ObjectId end = VXS_TRY(repository.period_before(id)); !end.is_null()) {
+      const std::string end_text = VXS_TRY(repository.object(end, GIT_OBJECT_COMMIT));
+      before = VXS_TRY(parse_commit_head(end, end_text));
+    }
+    if (before && !is_start) return format_narrowed_gap(*stored, *before);
+  }
+  if (stored->parents.empty() && !before) return text;
   // `git clone --depth` can keep a merge, but cut off the base of its transaction.
   const bool lacks_base = stored->parents.size() > 1 && shallow.contains(stored->parents[1]);
-  if (!lacks_base && !shallow.contains(id)) return text;
+  if (!lacks_base && !is_start) return text;
   CommitHead boundary = VXS_TRY(parse_commit_head(id, *text));
   // 0.3.0 backdated an aggregate commit by up to a day, and the parent's time is no longer known.
   if (const std::int64_t time = boundary.time_us / kSecondUs;
       boundary.aggregated && boundary.committer_time > time &&
       boundary.committer_time <= time + 86'400)
     boundary.time_us = boundary.committer_time * kSecondUs;
-  const auto before = VXS_TRY(find_commit_before_hole(repository, boundary));
+  if (!before) before = VXS_TRY(find_commit_before_hole(repository, boundary));
   return format_boundary_snapshot(boundary, *stored, before);
 }
 

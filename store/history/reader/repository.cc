@@ -1,10 +1,14 @@
 #include "store/history/reader/repository.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstring>
+#include <iterator>
 
 #include "store/base/error_text.hh"
 #include "store/base/text.hh"
@@ -14,6 +18,9 @@
 
 namespace vxs::store::reader {
 namespace {
+
+/// An ordinary clone has only `main` as a local branch.
+constexpr std::array<std::string_view, 2> kBranchPrefixes{"refs/heads/", "refs/remotes/origin/"};
 
 const char* type_name(git_object_t type) { return git_object_type2string(type); }
 
@@ -93,7 +100,7 @@ Result<void> Repository::refresh() const {
     }
   }
   auto shallow = VXS_TRY(files.read_shallow());
-  if (odb_ && shallow == shallow_) return {};
+  if (odb_ && shallow == shallow_) return read_periods();
   // Open only the object database: opening the repository would make libgit2 read its
   // configuration.
   git_odb* odb = nullptr;
@@ -103,7 +110,52 @@ Result<void> Repository::refresh() const {
   odb_.reset(odb);
   shallow_ = std::move(shallow);
   parts_->clear();
+  joined_.reset();
+  return read_periods();
+}
+
+ReadCommit Repository::commit_reader() const {
+  return [this](const ObjectId& id) { return object(id, GIT_OBJECT_COMMIT); };
+}
+
+Result<void> Repository::read_periods() const {
+  std::vector<GitRefName> branches;
+  // An error is reported when a branch is read.
+  for (const std::string_view prefix : kBranchPrefixes) {
+    std::ranges::move(refs(prefix).value_or(std::vector<GitRefName>()),
+                      std::back_inserter(branches));
+  }
+  Periods periods = VXS_TRY(list_periods(branches, commit_reader()));
+  if (periods != periods_) joined_.reset();
+  periods_ = std::move(periods);
   return {};
+}
+
+Result<void> Repository::select_period(const std::string& name) {
+  std::vector<std::string> names;
+  for (const Period& period : periods_[kMainBranch]) names.push_back(period.name);
+  if (names.empty()) names.emplace_back(kBranchNames[kMainBranch]);
+  if (std::ranges::count(names, name) == 0) {
+    return not_found(fmt::format("cannot find the branch '{}' in {}", name, path_),
+                     fmt::format("use {}", fmt::join(names, " or ")));
+  }
+  selected_period_ = name;
+  joined_.reset();
+  return {};
+}
+
+Result<const JoinedPeriods*> Repository::joined_periods() const {
+  if (!joined_)
+    joined_ = VXS_TRY(join_periods(periods_, selected_period_, shallow_, commit_reader()));
+  if (joined_->separate && period_reporter_)
+    std::exchange(period_reporter_, nullptr)(*joined_->separate);
+  return &*joined_;
+}
+
+Result<ObjectId> Repository::period_before(const ObjectId& commit) const {
+  const JoinedPeriods* const joined = VXS_TRY(joined_periods());
+  const auto found = joined->parents.find(commit);
+  return found == joined->parents.end() ? ObjectId{} : found->second;
 }
 
 std::string Repository::index_file(const ObjectId& newest) const {
@@ -125,7 +177,12 @@ Result<ObjectId> Repository::ref(const std::string& name) const {
 }
 
 Result<ObjectId> Repository::main_head() const {
-  auto head = ref("refs/heads/main");
+  std::string name = branch_ref(kMainBranch);
+  if (has_periods()) {
+    name = selected_period_.empty() ? periods_[kMainBranch].front().ref.name
+                                    : VXS_TRY(joined_periods())->main_ref;
+  }
+  auto head = ref(name);
   if (!head && head.error().kind == Error::Kind::kNotFound) {
     return not_found(fmt::format("the history in {} has no commits yet", path_));
   }
@@ -133,7 +190,9 @@ Result<ObjectId> Repository::main_head() const {
 }
 
 Result<ObjectId> Repository::failed_head() const {
-  for (const std::string_view prefix : {"refs/heads/", "refs/remotes/origin/"}) {
+  if (has_periods())
+    return joined_periods().map([](const JoinedPeriods* joined) { return joined->failed_head; });
+  for (const std::string_view prefix : kBranchPrefixes) {
     auto head = ref(std::string(prefix).append(kBranchNames[kFailedBranch]));
     if (head || head.error().kind != Error::Kind::kNotFound) return head;
   }

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -19,16 +20,12 @@
 #include "store/base/result.hh"
 #include "store/history/git/git_handles.hh"
 #include "store/history/index/index_part.hh"
+#include "store/history/reader/periods.hh"
 
 namespace vxs::store::reader {
 
 struct MissingRange;
 struct TimePosition;
-
-struct GitRefName {
-  std::string name;  ///< Full name, such as "refs/pinned/upgrade".
-  ObjectId target;
-};
 
 class Repository {
  public:
@@ -65,8 +62,23 @@ class Repository {
   void report_gap(const MissingRange& gap) const {
     if (gap_reporter_) gap_reporter_(gap);
   }
-  /// Returns the commit that refs/heads/main points to. Errors: kNotFound (no commits yet),
-  /// kIo.
+  /// Selects the chain of an archive that includes the period `name`. Errors: kNotFound.
+  [[nodiscard]] Result<void> select_period(const std::string& name);
+  /// Sets the function that receives a separate period (periods.hh), if a query depends on it.
+  using PeriodReporter = std::function<void(const Period&)>;
+  void set_period_reporter(PeriodReporter reporter) { period_reporter_ = std::move(reporter); }
+  /// Returns true if this is an archive that has continued on another branch.
+  [[nodiscard]] bool has_periods() const noexcept { return !periods_[kMainBranch].empty(); }
+  /// Returns the end of the period that precedes `commit`, or the null ID. The first call may read
+  /// most commits, so use it only for a commit that lacks its parent or ends a gap. Errors: kIo.
+  [[nodiscard]] Result<ObjectId> period_before(const ObjectId& commit) const;
+  /// Returns false if the chain has no boundary (boundary.hh).
+  [[nodiscard]] bool may_have_boundaries() const noexcept {
+    return !shallow_.empty() || has_periods();
+  }
+
+  /// Returns the head of `main`, or of its newest period in an archive. Errors: kNotFound (no
+  /// commits yet), kIo.
   [[nodiscard]] Result<ObjectId> main_head() const;
   /// Returns the head of the branch `failed`, which an ordinary clone has as origin/failed, or the
   /// null ID if there is no such branch. Errors: kIo.
@@ -94,8 +106,8 @@ class Repository {
   /// Returns the path of the index file whose newest commit is `newest`, as of open() or refresh().
   /// Returns "" if there is none, or if the index is not trusted.
   [[nodiscard]] std::string index_file(const ObjectId& newest) const;
-  /// Reads `shallow` and lists the index again. After an expiry, this also clears parts() and
-  /// closes the deleted packs, which frees their disk space. Errors: kIo.
+  /// Reads `shallow` and lists the index and the periods again. After an expiry, this also clears
+  /// parts() and closes the deleted packs, which frees their disk space. Errors: kIo.
   [[nodiscard]] Result<void> refresh() const;
 
   /// Cache of the index parts that chain walks have loaded or built, keyed by their newest commit.
@@ -104,6 +116,9 @@ class Repository {
 
  private:
   Repository() = default;
+  [[nodiscard]] ReadCommit commit_reader() const;
+  [[nodiscard]] Result<void> read_periods() const;
+  [[nodiscard]] Result<const JoinedPeriods*> joined_periods() const;
 
   std::string path_;
   Index index_ = Index::kIgnored;
@@ -111,6 +126,10 @@ class Repository {
   mutable EndReporter end_reporter_ = nullptr;
   AmbiguityHandler ambiguity_handler_;
   GapReporter gap_reporter_;
+  mutable PeriodReporter period_reporter_;
+  std::string selected_period_;
+  mutable Periods periods_;
+  mutable std::optional<JoinedPeriods> joined_;
   std::unique_ptr<Env> env_ = make_posix_env();
   mutable GitOdb odb_;
   mutable std::set<ObjectId> shallow_;

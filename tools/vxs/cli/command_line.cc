@@ -42,6 +42,9 @@ void add_global_options(CLI::App& app, GlobalOptions& globals) {
       ->check([](const std::string& name) -> std::string {
         return name.empty() ? "expected the name of a host" : "";
       });
+  app.add_option("--branch", common.branch,
+                 "If an archive has several histories, read the one with this branch")
+      ->type_name("NAME");
   app.add_flag("--trust-index", common.trust_index,
                "Use the index of a copy, which is faster; check it with vxs fsck first");
   app.add_option("--color", colour,

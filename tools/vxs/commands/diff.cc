@@ -44,7 +44,8 @@ Result<store::ObjectId> commit_at_or_oldest(const Context& context,
   const auto parsed = reader::parse_revision(repository, revision);
   if (!parsed || parsed->kind != reader::Revision::Kind::kTime) return commit;
   const auto oldest = VXS_TRY(reader::oldest_commit(repository));
-  if (parsed->to_us >= oldest.time_us && !repository.shallow().empty()) return commit;  // A hole.
+  if (parsed->to_us >= oldest.time_us && repository.may_have_boundaries())
+    return commit;  // A hole.
   print_error(fmt::format(
       "note: '{}' is older than the history{}; comparing from its first commit, #{} at {}",
       revision, oldest.is_boundary ? " (older history is missing)" : "", oldest.seq,

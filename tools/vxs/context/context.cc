@@ -61,6 +61,15 @@ void note_ambiguous_time(const Context& context, const reader::TimePosition& pos
   context.out.add_footer(json_line("ambiguous_time", json));
 }
 
+void note_separate_period(const Context& context, const reader::Period& period) {
+  const std::string message = fmt::format(
+      "this archive also has a history with other sequence numbers, which ends at {}; to query it, "
+      "use '--branch {}'",
+      reader::format_local_time(period.end_time * kSecondUs), period.name);
+  print_error("note: " + message);
+  if (context.json()) context.out.add_footer(json_line("search_note", {{"message", message}}));
+}
+
 /// A guest's flood can cause the changes of other clients to be squashed too.
 Result<void> warn_if_time_is_squashed(const reader::Repository& repository, std::string_view text) {
   const auto revision = VXS_TRY(reader::parse_revision(repository, text));
@@ -171,6 +180,8 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   const bool is_trusted = location.is_own_history || is_copy || context.common.trust_index;
   auto repository =
       open_repository(location.history_dir, is_trusted ? Index::kTrusted : Index::kIgnored);
+  if (repository && !context.common.branch.empty())
+    VXS_TRY(repository->select_period(context.common.branch));
   if (repository && is_saved && !is_copy) repository->mark_as_saved();
   if (repository && is_rolled_back) {
     note_stock_daemon(*repository, location.socket);
@@ -187,6 +198,8 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
         print_error("note: " + gap.describe());
         if (context.json()) context.out.add_footer(missing_json_line(gap));
       });
+  repository->set_period_reporter(
+      [context](const reader::Period& period) { note_separate_period(context, period); });
   repository->set_ambiguity_handler(
       [context, noted = std::set<std::int64_t>()](const reader::TimePosition& position) mutable {
         if (noted.insert(position.time_us).second) note_ambiguous_time(context, position);

@@ -44,6 +44,8 @@ Result<void> accept_source_options(CommonOptions& common, const Needs& needs) {
     }
     if (needs.subject == Subject::kHost) return refuse_host(common, reason);
   }
+  if (!common.branch.empty() && common.repository.empty() && !common.is_variable_set)
+    return invalid("cannot use --branch without --repository: it selects a branch of an archive");
   if (!common.repository.empty() && needs.subject != Subject::kHistory)
     return invalid("cannot use --repository: " + reason);
   if (needs.modifies && is_file_source(common.repository))
@@ -77,6 +79,7 @@ std::vector<std::string> source_arguments(const CommonOptions& common, Subject s
   if (subject == Subject::kHistory) {
     add("-R", common.repository);
     add("--host", common.host);
+    add("--branch", common.branch);
     if (common.trust_index) arguments.emplace_back("--trust-index");
   }
   return arguments;

@@ -51,6 +51,7 @@ struct CommonOptions {
   bool names_own_host = false;   ///< --host names this host.
   bool is_variable_set = false;  ///< VXS_REPOSITORY is not empty, whether or not it applies.
   ColourMode colour = ColourMode::kAuto;
+  std::string branch;        ///< --branch
   bool trust_index = false;  ///< --trust-index
   bool json = false;
   bool no_pager = false;

@@ -57,6 +57,10 @@ vxs_add_test(missing_history
   PYTHON loss_causes_test.py
   RUNS simulated_host)
 
+vxs_add_test(archive_periods
+  PYTHON archive_periods_test.py
+  RUNS simulated_host)
+
 vxs_add_test(json_schema
   PYTHON json_schema_test.py
   RUNS scenario_test vxenstored vxs)

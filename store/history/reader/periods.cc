@@ -1,0 +1,181 @@
+#include "store/history/reader/periods.hh"
+
+#include <algorithm>
+#include <span>
+#include <utility>
+
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
+#include "store/base/time_text.hh"
+#include "store/history/format/clock.hh"
+#include "store/history/format/commit_message.hh"
+#include "store/history/git/commit_object.hh"
+
+namespace vxs::store::reader {
+namespace {
+
+struct ChainLink {
+  ObjectId id;
+  std::vector<ObjectId> parents;
+  Seq seq = 0;
+  std::int64_t time = 0;
+  bool ends_gap = false;
+};
+
+Result<ChainLink> read_link(const ReadCommit& read, const ObjectId& id) {
+  const std::string text = VXS_TRY(read(id));
+  auto commit = store::parse_commit(text);
+  if (!commit) return io_error("cannot parse commit " + id.hex());
+  return ChainLink{.id = id,
+                   .parents = std::move(commit->parents),
+                   .seq = newest_seq_trailer(commit->message),
+                   .time = commit->committer_time,
+                   .ends_gap = gap_trailer(commit->message).has_value()};
+}
+
+/// Returns 1 for "main" and 2 for "main-2", or 0 if `name` is not a period of `branch`.
+std::uint64_t period_number(std::string_view name, BranchIndex branch) {
+  if (!consume_prefix(name, kBranchNames.at(branch))) return 0;
+  if (name.empty()) return 1;
+  return consume_prefix(name, "-") ? parse_integer<std::uint64_t>(name).value_or(0) : 0;
+}
+
+/// No single order is reliable: an earlier branch can be continued or renamed, a clock can be
+/// wrong, and a reinstallation restarts the sequence numbers. Two of the three therefore decide.
+bool is_newer_period(const Period& first, const Period& second) {
+  const bool is_first_higher = first.number > second.number;
+  const Period& higher = is_first_higher ? first : second;
+  const Period& lower = is_first_higher ? second : first;
+  const bool is_outvoted = lower.seq > higher.seq && lower.end_time > higher.end_time &&
+                           higher.end_time >= kEarliestSetClockUs / kSecondUs;
+  return is_first_higher != is_outvoted;
+}
+
+class PeriodJoiner {
+ public:
+  PeriodJoiner(const std::set<ObjectId>& shallow, const ReadCommit& read)
+      : shallow_(shallow), read_(read) {}
+
+  Result<JoinedPeriods> run(const Periods& periods, std::string_view selected) {
+    std::vector<Period> main, separate = periods[kMainBranch];
+    do {
+      main = std::move(separate);
+      separate = VXS_TRY(join(main));
+    } while (std::ranges::count(separate, selected, &Period::name) != 0);
+    joined_.main_ref = main.front().ref.name;
+    if (!separate.empty()) joined_.separate = separate.front();
+    // The two branches get their suffixes independently.
+    const bool is_one_history = main == periods[kMainBranch] && separate.empty();
+    std::vector<Period> failed;
+    for (const Period& period : periods[kFailedBranch]) {
+      const bool is_own = is_one_history || VXS_TRY(is_based_on(period, main.front().ref.target));
+      if (is_own) failed.push_back(period);
+    }
+    if (failed.empty()) return joined_;
+    std::ranges::stable_sort(failed, std::greater<>(), &Period::seq);
+    joined_.failed_head = failed.front().ref.target;
+    VXS_TRY(join(failed));
+    return joined_;
+  }
+
+ private:
+  [[nodiscard]] bool is_start(const ChainLink& commit) const {
+    return commit.parents.empty() || shallow_.contains(commit.id);
+  }
+
+  /// Returns the previous commit of the chain, with the joins that are known so far.
+  [[nodiscard]] Result<std::optional<ChainLink>> previous(const ChainLink& commit) const {
+    const auto join = joined_.parents.find(commit.id);
+    const bool is_joined = join != joined_.parents.end();
+    if (!is_joined && is_start(commit)) return std::nullopt;
+    ChainLink parent = VXS_TRY(read_link(read_, is_joined ? join->second : commit.parents.front()));
+    if (parent.seq > commit.seq) return std::nullopt;  // Forged numbers could hide a cycle.
+    return parent;
+  }
+
+  [[nodiscard]] Result<bool> leads_to(const ObjectId& head, const ChainLink& ancestor) const {
+    std::optional<ChainLink> commit = VXS_TRY(read_link(read_, head));
+    while (commit && commit->id != ancestor.id && commit->seq >= ancestor.seq)
+      commit = VXS_TRY(previous(*commit));
+    return commit && commit->id == ancestor.id;
+  }
+
+  /// Returns true if the newest transaction of `failed` started from a commit in the chain of
+  /// `main`.
+  [[nodiscard]] Result<bool> is_based_on(const Period& failed, const ObjectId& main) const {
+    ChainLink link = VXS_TRY(read_link(read_, failed.ref.target));
+    while (!is_start(link) && link.parents.size() < 2)
+      link = VXS_TRY(read_link(read_, link.parents.front()));
+    if (is_start(link)) return false;
+    const ChainLink transaction = VXS_TRY(read_link(read_, link.parents[1]));
+    const auto base = VXS_TRY(previous(transaction));
+    return base ? leads_to(main, *base) : false;
+  }
+
+  /// Returns true if `period` holds changes that are missing directly before `commit`.
+  [[nodiscard]] Result<bool> precedes(const Period& period, const ChainLink& commit) const {
+    if (period.seq > commit.seq) return false;
+    if (is_start(commit)) return period.seq < commit.seq || period.end_time <= commit.time;
+    if (!commit.ends_gap) return false;
+    // The host has continued from an older backup, so the archive has a part of the gap.
+    const ChainLink parent = VXS_TRY(read_link(read_, commit.parents.front()));
+    return period.seq > parent.seq ? leads_to(period.ref.target, parent) : false;
+  }
+
+  /// Follows the chain from the first period until it has met all others. Returns the remainder.
+  Result<std::vector<Period>> join(std::span<const Period> periods) {
+    std::vector<Period> remaining(periods.begin(), periods.end());
+    std::optional<ChainLink> commit = VXS_TRY(read_link(read_, periods.front().ref.target));
+    while (commit) {
+      std::erase_if(remaining, [&](const Period& next) { return next.ref.target == commit->id; });
+      if (remaining.empty()) break;
+      for (const Period& period : remaining) {
+        if (!VXS_TRY(precedes(period, *commit))) continue;
+        if (VXS_TRY(leads_to(period.ref.target, *commit))) continue;  // That would be a cycle.
+        joined_.parents[commit->id] = period.ref.target;
+        break;
+      }
+      commit = VXS_TRY(previous(*commit));
+    }
+    return remaining;
+  }
+
+  const std::set<ObjectId>& shallow_;
+  const ReadCommit& read_;
+  JoinedPeriods joined_;
+};
+
+}  // namespace
+
+Result<Periods> list_periods(const std::vector<GitRefName>& refs, const ReadCommit& read) {
+  Periods periods;
+  bool has_suffix = false;
+  for (const GitRefName& ref : refs) {
+    const std::string name = ref.name.substr(ref.name.rfind('/') + 1);
+    for (const BranchIndex branch : kBranches) {
+      const std::uint64_t number = period_number(name, branch);
+      if (number == 0 || std::ranges::count(periods.at(branch), name, &Period::name) != 0) continue;
+      periods.at(branch).push_back({.ref = ref, .name = name, .number = number});
+      has_suffix = has_suffix || number > 1;
+    }
+  }
+  if (!has_suffix) return Periods();
+  for (std::vector<Period>& list : periods) {
+    for (Period& period : list) {
+      const ChainLink last = VXS_TRY(read_link(read, period.ref.target));
+      period.seq = last.seq;
+      period.end_time = last.time;
+    }
+    // The order need not be transitive, which std::sort() would require.
+    for (auto next = list.begin(); next != list.end(); ++next)
+      std::iter_swap(next, std::min_element(next, list.end(), is_newer_period));
+  }
+  return periods;
+}
+
+Result<JoinedPeriods> join_periods(const Periods& periods, std::string_view selected,
+                                   const std::set<ObjectId>& shallow, const ReadCommit& read) {
+  return PeriodJoiner(shallow, read).run(periods, selected);
+}
+
+}  // namespace vxs::store::reader
