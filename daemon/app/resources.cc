@@ -102,8 +102,11 @@ Result<void> Resources::acquire(supervisor::InheritedState& inherited, const Con
   if (may_access_state_)
     (void)process::make_directory(files.shutdown_directory(), process::kPrivateDirectoryMode);
   const bool may_move_history = !files.is_state_directory_hung() && !config::fault_of(config.files);
-  if (may_move_history && (may_access_state_ || is_trial))
+  if (may_move_history && (may_access_state_ || is_trial)) {
     prepare_history_storage(config, journal_files->env(), std::time(nullptr));
+  } else {
+    update_history_path_file(config, journal_files->env());
+  }
 
   spdlog::info("{}", xen.message);
   if (xen.present) {

@@ -7,9 +7,21 @@
 #include "store/base/replace_file.hh"
 
 namespace vxs::daemon {
+namespace {
+
+void write_history_path_file(const config::Config& config) {
+  (void)replace_file(config::history_path_file(config.socket_path), config.history_dir());
+}
+
+}  // namespace
+
+void update_history_path_file(const config::Config& config, Env& env) {
+  const auto path = env.read_file(config::history_path_file(config.socket_path));
+  if (!path || *path != config.history_dir()) write_history_path_file(config);
+}
 
 void prepare_history_storage(const config::Config& config, Env& env, std::int64_t now) {
-  (void)replace_file(config::history_path_file(config.socket_path), config.history_dir());
+  write_history_path_file(config);
   if (config.history_storage != config::HistoryStorage::kMemory) return;
   if (!env.is_memory_file_system(config.runtime_dir())) {
     spdlog::warn("history.storage is \"memory\", but {} is not on a tmpfs", config.runtime_dir());

@@ -8,6 +8,10 @@
 
 namespace vxs::daemon {
 
+/// Corrects config::history_path_file() if it is missing or names another history. vxs and
+/// vxenstored-archive read that file. Does not access the state directory.
+void update_history_path_file(const config::Config& config, Env& env);
+
 /// Writes config::history_path_file(). If the history is kept in memory, renames any history on
 /// disk, and logs a warning for that and if the run directory is not in memory. `now` is in seconds
 /// since the Unix epoch.
