@@ -175,6 +175,7 @@ vxs_protobuf_sources(vxs_history_protocol history/protocol/history.proto)
 vxs_library(vxs_daemon
   SOURCES
     history/command_queue.cc
+    history/history_ending.cc
     history/history_feed.cc
     history/history_process.cc
     history/history_program.cc

@@ -2,7 +2,6 @@
 
 #include <unistd.h>
 
-#include <chrono>
 #include <csignal>
 #include <memory>
 #include <utility>
@@ -17,17 +16,13 @@
 #include "daemon/process/host_info.hh"
 #include "daemon/recovery/connections.hh"
 #include "daemon/recovery/shutdown_marker.hh"
+#include "daemon/supervisor/protocol/handover.hh"
 #include "daemon/transport/forwarding_commands.hh"
 #include "daemon/update/stock_update.hh"
 #include "daemon/update/update_preparation.hh"
 #include "store/base/error_text.hh"
 
 namespace vxs::daemon {
-namespace {
-
-constexpr std::chrono::seconds kHistoryStopTimeout{5};
-
-}  // namespace
 
 // --- Start-up ---------------------------------------------------------------
 
@@ -130,13 +125,22 @@ void Daemon::set_up_live_update() {
                                        .supervisor = resources_.supervisor,
                                        .history = *history_});
   const auto check_allowed = [preparation] { return preparation.check_allowed(); };
+  const auto finish_history = [this](std::vector<std::string> successor) {
+    return finish_history_before(std::move(successor));
+  };
+  const auto resume_history = [this] {
+    // A shutdown or a restart needs the same ending.
+    if (!is_stopping_ && restart_reason_.empty()) history_->ending().cancel();
+  };
   updater_.emplace(server().live_update(), resources_.supervisor, resources_.config.update_timeout,
                    LiveUpdater::Hooks{.check_update_allowed = check_allowed,
                                       .checkpoint_busy = [this] { return checkpoints_->busy(); },
                                       .start_checkpoint = [this] { return checkpoints_->start(); },
                                       .stop = [preparation] { return preparation.stop(); },
                                       .release_marker = [this] { update_.release_marker(); },
-                                      .schedule_step = [this] { has_deferred_work_ = true; }});
+                                      .schedule_step = [this] { has_deferred_work_ = true; },
+                                      .finish_history = finish_history,
+                                      .resume_history = resume_history});
   server().live_update().set_host(&*updater_);
   updater_->set_hot_swap(std::make_unique<StockUpdate>(StockUpdate::Dependencies{
       .config = resources_.config,
@@ -147,6 +151,7 @@ void Daemon::set_up_live_update() {
       .hypervisor = resources_.hypervisor.get(),
       .rings = service_.rings(),
       .check_update_allowed = check_allowed,
+      .catch_up_history = [this] { return history_->ending().catch_up(); },
       .quiesce = [preparation] { return preparation.quiesce(); },
       .checkpoint_meta = [this](Seq seq) { return checkpoints_->meta(seq, true); },
       .empty_tree = [this] { return service_.empty_tree(); }}));
@@ -252,10 +257,13 @@ void Daemon::run_iteration() {
 /// Advances the work that spans several loop iterations: a checkpoint, a restart or a live update.
 void Daemon::run_deferred_work() {
   checkpoints_->set_published_seq(service_.sessions().published_seq());
-  if (!restart_reason_.empty() && !checkpoints_->busy() && !is_stopping_)
+  if (!restart_reason_.empty() && !is_stopping_ && !checkpoints_->busy() &&
+      finish_history_before(supervisor::current_args())) {
     restart(std::exchange(restart_reason_, {}));
+    if (!updater_->is_active()) history_->ending().cancel();
+  }
   const bool may_reply = updater_->is_active();
-  has_deferred_work_ = updater_->step() || checkpoints_->busy();
+  has_deferred_work_ = (!is_stopping_ && updater_->step()) || checkpoints_->busy();
   // Avoid a second flush for every request while a checkpoint is being written.
   if (may_reply || !checkpoints_->busy()) service_.transports().flush();
 }
@@ -353,6 +361,14 @@ void Daemon::restart(const std::string& reason) {
   ::_exit(supervisor::kPlannedRestartExitCode);
 }
 
+bool Daemon::finish_history_before(std::vector<std::string> successor) {
+  if (history_->process() == nullptr) return true;
+  history::HistoryEnding& ending = history_->ending();
+  const bool is_last =
+      ending.has_last_record() || loader_.ends_history(std::move(successor), resources_.supervisor);
+  return !is_last || ending.finish_now();
+}
+
 bool Daemon::sync_and_flush() {
   const bool is_durable = service_.transports().sync_and_flush();
   diagnostics_.incidents.save(server().delivery().backpressure().losses());
@@ -366,6 +382,10 @@ void Daemon::shut_down() {
   spdlog::info("stopping: writing a checkpoint and flushing history");
   supervisor.stopping();
   if (journal_files().is_lost(journal())) restart("to recreate the journal before it stops");
+  while (!history_->ending().catch_up()) {
+    housekeeper_->after_iteration(true);  // The timeout needs a tick.
+    run_iteration();
+  }
   service_.transports().stop_reading();
   service_.transports().flush();
   service_.transports().drain_rings();
@@ -403,7 +423,7 @@ void Daemon::shut_down() {
 
 bool Daemon::stop_history() {
   if (history_->process() == nullptr) return false;
-  history_->stop(kHistoryStopTimeout, [this] {
+  history_->ending().finish(/*has_waiting_clients=*/false, [this] {
     // Domains may be destroyed during the wait. Their watch events are sent either here or by the
     // next daemon.
     loop_.run_once(true);
@@ -411,12 +431,7 @@ bool Daemon::stop_history() {
   });
   server().lifecycle().refresh_handles();  // the wait may have taken several seconds
   sync_and_flush();
-  const Seq seq = history_->process()->durable_seq();
-  if (seq < journal().durable_seq()) {
-    spdlog::warn("history is at #{} of #{}; it will catch up after the next start", seq,
-                 journal().durable_seq());
-  }
-  return seq == journal().last_seq();
+  return history_->process()->durable_seq() == journal().last_seq();
 }
 
 Result<void> Daemon::write_final_state() {

@@ -4,6 +4,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "daemon/app/housekeeper.hh"
 #include "daemon/app/resources.hh"
@@ -34,8 +35,8 @@ class Daemon {
   [[nodiscard]] Result<void> start(supervisor::InheritedState& inherited, StartTimes& times);
   /// Applies the configuration files. Returns true if some changes need a new daemon process.
   bool reload_configuration();
-  /// Serves requests until the supervisor forwards a stop. Then sends the pending replies, lets the
-  /// history catch up and writes a final checkpoint.
+  /// Serves requests until the supervisor forwards a stop and the history has caught up. Then sends
+  /// the pending replies, completes the history and writes a final checkpoint.
   void run();
 
   [[nodiscard]] const Service& service() const noexcept { return service_; }
@@ -60,6 +61,9 @@ class Daemon {
   /// Exits so that the supervisor starts a new daemon, which begins as root. Returns if that would
   /// lose connections or state.
   void restart(const std::string& reason);
+  /// Returns false while the history is being completed, because a successor with this command line
+  /// would not continue it. Never blocks on the history.
+  [[nodiscard]] bool finish_history_before(std::vector<std::string> successor);
   /// Calls Transports::sync_and_flush() and saves the incident file.
   bool sync_and_flush();
 
@@ -82,6 +86,7 @@ class Daemon {
   EventHandle signals_readable_;
   Diagnostics diagnostics_;
   UpdateStart update_;
+  bool is_stopping_ = false;            ///< Read by the hooks of updater_.
   std::optional<LiveUpdater> updater_;  ///< The server calls it while closing its connections.
   Service service_;
   std::optional<HistoryFeed> history_;
@@ -91,7 +96,6 @@ class Daemon {
   std::string restart_error_;   ///< The last one that was logged.
   /// If set, run_deferred_work() is called at the end of the current loop iteration.
   bool has_deferred_work_ = true;
-  bool is_stopping_ = false;
 };
 
 }  // namespace vxs::daemon

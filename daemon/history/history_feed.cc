@@ -1,6 +1,7 @@
 #include "daemon/history/history_feed.hh"
 
 #include <algorithm>
+#include <chrono>
 #include <optional>
 #include <string>
 #include <utility>
@@ -17,6 +18,10 @@ namespace {
 /// publication is not deferred.
 constexpr Seq kBatchRecords = 1024;
 constexpr std::uint64_t kBatchBytes = 256U << 10;
+/// A single sync can take 12 s on a busy disk. vxenstored.service allows 2 min for a shutdown.
+constexpr std::chrono::seconds kEndingTimeout{30};
+/// The replicator kills its daemon after 10 s. The next leader records the rest, from etcd.
+constexpr std::chrono::seconds kHaEndingTimeout{5};
 
 std::function<history::Snapshot()> snapshot_source(Server& server,
                                                    std::optional<history::Snapshot> initial) {
@@ -56,6 +61,7 @@ HistoryFeed::HistoryFeed(Dependencies deps, std::optional<history::HistoryStartI
           .take_snapshot = snapshot_source(server_, std::move(initial)),
           .on_durable = on_durable},
       *start);
+  ending_ = {process(), journal_, config_.ha_store ? kHaEndingTimeout : kEndingTimeout};
   if (deps.sharing_socket)
     shared_.emplace(std::move(deps.sharing_socket), config_, deps.loop, journal_, *process_);
 }
@@ -85,14 +91,11 @@ bool HistoryFeed::awaits(Seq seq) const {
   return process_ && process_->is_progressing() && process_->durable_seq() < seq;
 }
 
-void HistoryFeed::stop(std::chrono::milliseconds timeout, const std::function<void()>& pump) {
-  if (process_) process_->stop(timeout, pump);
-}
-
 store::LossCause HistoryFeed::gap_cause() const {
   using enum store::LossCause;
   if (!process_) return config_.history_enabled ? kUnknown : kDisabled;
-  return is_suspended(*process_) ? kLowDiskSpace : kUnknown;
+  if (is_suspended(*process_)) return kLowDiskSpace;
+  return ending_.has_last_record() ? kDisabled : kUnknown;
 }
 
 ControlResult HistoryFeed::handle_command(ControlArgs args) {

@@ -2,11 +2,11 @@
 // lagging history from filling the journal.
 #pragma once
 
-#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <optional>
 
+#include "daemon/history/history_ending.hh"
 #include "daemon/history/history_process.hh"
 #include "daemon/history/shared_history.hh"
 #include "daemon/server/control/control.hh"
@@ -39,6 +39,8 @@ class HistoryFeed {
     return process_ ? &*process_ : nullptr;
   }
 
+  [[nodiscard]] history::HistoryEnding& ending() noexcept { return ending_; }
+
   /// Returns true if update() cannot wait for the next publication.
   [[nodiscard]] bool needs_update() const;
   /// Passes the new records and the configuration to the process.
@@ -54,8 +56,6 @@ class HistoryFeed {
 
   /// Implements CONTROL vxs-history: queues a command for the process, or reports its progress.
   [[nodiscard]] ControlResult handle_command(ControlArgs args);
-  /// See HistoryProcess::stop().
-  void stop(std::chrono::milliseconds timeout, const std::function<void()>& pump);
   /// Returns why records are being discarded, or kUnknown.
   [[nodiscard]] store::LossCause gap_cause() const;
 
@@ -68,6 +68,7 @@ class HistoryFeed {
   const store::OverflowEnv& overflow_;
   std::optional<history::HistoryProcess> process_;
   std::optional<history::SharedHistory> shared_;
+  history::HistoryEnding ending_{nullptr, journal_, {}};
   /// The journal's position at the last update().
   Seq batch_start_seq_ = 0;
   std::uint64_t batch_start_bytes_ = 0;

@@ -156,18 +156,49 @@ void HistoryProcess::tick() {
 bool HistoryProcess::needs_tick() const {
   if (!is_connected()) return !is_finished_;
   return snapshot_ || running_->wants_snapshot || running_->reply || publish_requested_ ||
-         commands_.next() != nullptr || has_awaited_record() || running_->is_outdated;
+         commands_.next() != nullptr || has_awaited_record() || running_->is_outdated || is_ending_;
 }
 
 bool HistoryProcess::has_awaited_record() const {
   return awaited_seq_ && deps_.journal.durable_seq() >= *awaited_seq_;
 }
 
-void HistoryProcess::stop(std::chrono::milliseconds timeout, const std::function<void()>& pump) {
+void HistoryProcess::begin_ending() {
+  is_ending_ = true;
+  has_final_attempt_failed_ = false;
+  restart_at_ = deps_.now();
+}
+
+void HistoryProcess::cancel_ending() {
+  if (running_ && stop_timeout_) running_->is_outdated = true;  // It exits anyway.
+  is_ending_ = is_finished_ = false;
+  stop_timeout_.reset();
+  stop_seq_.reset();
+  tick();
+}
+
+bool HistoryProcess::cannot_run() const {
+  return !running_ && (is_paused_ || start_failed_ || status_.state == State::kCrashing);
+}
+
+bool HistoryProcess::cannot_publish() const { return has_final_attempt_failed_ || cannot_run(); }
+
+void HistoryProcess::request_stop(std::chrono::milliseconds timeout, std::optional<Seq> last_seq) {
   stop_timeout_ = timeout;
-  for (const auto deadline = Clock::now() + timeout; Clock::now() < deadline;) {
+  if (last_seq) stop_seq_ = last_seq;
+  tick();
+}
+
+void HistoryProcess::stop(std::chrono::milliseconds timeout, const std::function<void()>& pump,
+                          std::optional<std::chrono::milliseconds> exit_timeout) {
+  request_stop(timeout);
+  for (auto deadline = Clock::now() + timeout; Clock::now() < deadline;) {
     tick();
-    if (is_finished_ || (!running_ && (is_paused_ || status_.state != State::kWriting))) break;
+    if (has_stopped()) break;
+    // The changes of over-quota guests may be waiting for an aggregate commit.
+    if (exit_timeout && durable_seq() >= deps_.journal.durable_seq() &&
+        status_.over_quota_domains.empty())
+      deadline = std::min(deadline, Clock::now() + *exit_timeout);
     pump();
     std::this_thread::sleep_for(1ms);
     receive();
@@ -250,11 +281,12 @@ void HistoryProcess::handle_exit(Result<int> outcome) {
     return handle_start_failure(
         {.message = "cannot load vxenstored-history: a shared library may be missing"});
   }
+  // An outdated process may have exited before it received a request to stop.
+  if (wait_status == 0 && was_outdated) return;
   if (wait_status == 0 && stop_timeout_) {
     is_finished_ = true;
     return;
   }
-  if (wait_status == 0 && was_outdated) return;
   is_directory_suspect_ = wait_status == 0;
   const bool was_killed = WIFSIGNALED(wait_status) && WTERMSIG(wait_status) == SIGKILL;
   if (was_stable) short_runs_ = 0;
@@ -306,6 +338,7 @@ void HistoryProcess::handle(const pb::Report& report) {
 
 void HistoryProcess::handle_progress(const pb::Progress& progress) {
   if (std::exchange(start_failed_, false)) spdlog::info("history resumed");
+  has_final_attempt_failed_ = progress.has_final_attempt_failed();
   status_.confinement = progress.confinement();
   status_.user = protocol::escaped(progress.user().substr(0, kMaxUserBytes));
   status_.file_system_bytes = progress.file_system_bytes();
@@ -406,7 +439,8 @@ void HistoryProcess::update_redaction_rules() {
 pb::Update HistoryProcess::make_update() const {
   const config::Config& config = deps_.config;
   pb::Update update;
-  update.set_durable_seq(deps_.journal.durable_seq());
+  update.set_durable_seq(stop_seq_.value_or(deps_.journal.durable_seq()));
+  update.set_is_ending(is_ending_);
   if (!deps_.journal.damaged()) update.set_last_seq(deps_.journal.last_seq());
   for (const std::string& rule : active_rules_) update.add_redact(rule);
   update.set_keep_free_percent(config.keep_free.percent);
@@ -419,7 +453,7 @@ pb::Update HistoryProcess::make_update() const {
     for (const std::string& arg : command->args) update.mutable_command()->add_args(arg);
   }
   if (running_->is_outdated) update.set_stop_ms(0);
-  if (stop_timeout_) update.set_stop_ms(static_cast<std::uint64_t>(stop_timeout_->count() / 20));
+  if (stop_timeout_) update.set_stop_ms(static_cast<std::uint64_t>(stop_timeout_->count() * 3 / 4));
   return update;
 }
 

@@ -111,10 +111,6 @@ class HistoryProcess {
   void tick();
   /// Returns true while a restart, a snapshot, a command or an unsent message is pending.
   [[nodiscard]] bool needs_tick() const;
-  /// Publishes all records that are currently durable and stops the process. Waits at most
-  /// `timeout`, but gives up after a twentieth of that if thousands of records are still unread;
-  /// the next start processes the remaining records. Calls `pump` repeatedly while waiting.
-  void stop(std::chrono::milliseconds timeout, const std::function<void()>& pump);
   /// Call it every ten seconds. Has the waiting records published, but only once a minute while all
   /// of them are guests' own (see is_urgent()), so that a trickle does not wear out the disk.
   void publish_periodically();
@@ -131,6 +127,25 @@ class HistoryProcess {
   /// See CommandQueue.
   [[nodiscard]] std::uint64_t add_command(std::vector<std::string> args);
   [[nodiscard]] std::string command_status(std::uint64_t id) const { return commands_.status(id); }
+
+  // The steps from which HistoryEnding is built.
+
+  /// See Update.is_ending.
+  void begin_ending();
+  /// Reverses begin_ending(), request_stop() and stop().
+  void cancel_ending();
+  /// Returns true if waiting for an ending is useless, because nothing can be written.
+  [[nodiscard]] bool cannot_publish() const;
+  /// Makes the process publish the durable records, up to `last_seq` if that is given, and exit. If
+  /// thousands of records are still unread shortly before `timeout`, it publishes those it has
+  /// read.
+  void request_stop(std::chrono::milliseconds timeout, std::optional<Seq> last_seq = {});
+  /// Returns true if the process has obeyed request_stop(), or if none can run.
+  [[nodiscard]] bool has_stopped() const { return is_finished_ || cannot_run(); }
+  /// Calls request_stop(), and then `pump` until has_stopped() or `timeout`. Once everything is
+  /// published, waits at most `exit_timeout` more.
+  void stop(std::chrono::milliseconds timeout, const std::function<void()>& pump,
+            std::optional<std::chrono::milliseconds> exit_timeout = {});
 
   /// Returns false if callers should not wait for the history, because it is not being written or
   /// has been stalled for a long time.
@@ -157,6 +172,7 @@ class HistoryProcess {
   struct Running;
 
   [[nodiscard]] bool is_connected() const noexcept;
+  [[nodiscard]] bool cannot_run() const;
   void start();
   void handle_start_failure(const Error& error);
   /// Kills the process, whose exit tick() then handles.
@@ -195,8 +211,11 @@ class HistoryProcess {
   /// The configured redaction rules, followed by the removed ones that still apply.
   std::vector<std::string> active_rules_;
   Seq rules_changed_seq_ = 0;  ///< The last record that may precede configured_rules_.
-  std::optional<std::chrono::milliseconds> stop_timeout_;  ///< Set by stop().
-  bool is_finished_ = false;                               ///< The process has obeyed stop().
+  bool is_ending_ = false;
+  bool has_final_attempt_failed_ = false;                  ///< As reported by the process.
+  std::optional<std::chrono::milliseconds> stop_timeout_;  ///< Set by request_stop().
+  std::optional<Seq> stop_seq_;                            ///< Likewise.
+  bool is_finished_ = false;  ///< The process has obeyed request_stop().
   Clock::time_point last_progress_at_ = deps_.now();
   LagMeter lag_meter_;
 

@@ -8,6 +8,7 @@
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/listen_socket.hh"
 #include "daemon/process/xen_probe.hh"
+#include "store/base/c_strings.hh"
 #include "store/base/memory_file.hh"
 
 namespace vxs::daemon {
@@ -160,6 +161,18 @@ bool ConfigLoader::reload(const ReloadTargets& targets, supervisor::Client& supe
   // Save before applying, so that a value that is logged as changed survives a crash.
   save(targets.config, supervisor);
   return reconfigure(targets, *next);
+}
+
+bool ConfigLoader::ends_history(std::vector<std::string> arguments,
+                                supervisor::Client& supervisor) const {
+  const auto files = fetch_files(supervisor);
+  if (!files) return false;
+  const auto next = config::reparse_config(static_cast<int>(arguments.size()),
+                                           c_strings(arguments).data(), environment_, *files);
+  if (!next) return false;
+  // Only the command line can move the history before the next boot.
+  const auto own = parse(*files);
+  return !next->history_enabled || (own && own->history_dir() != next->history_dir());
 }
 
 }  // namespace vxs::daemon

@@ -59,6 +59,10 @@ class ConfigLoader {
   /// Fetches the files from `supervisor` and applies them, or logs why it cannot. Must not be
   /// called during a request. Returns true if some changes need a new daemon process.
   bool reload(const ReloadTargets& targets, supervisor::Client& supervisor);
+  /// Returns true if a successor with the command line `arguments` and the files on disk would
+  /// disable the history or write another one.
+  [[nodiscard]] bool ends_history(std::vector<std::string> arguments,
+                                  supervisor::Client& supervisor) const;
 
  private:
   /// Depends only on the environment, so that invalid files cannot change it.

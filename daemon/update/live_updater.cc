@@ -77,13 +77,18 @@ Result<void> LiveUpdater::begin(const UpdateRequest& request) {
   same_formats_ = note->state_format == kBuildElfNote.state_format &&
                   note->session_area == kBuildElfNote.session_area;
   checkpoint_requested_ = false;
+  awaits_history_ = true;
+  start_checkpoint_timeout(request.timeout_s);
+  hooks_.schedule_step();
+  return {};
+}
+
+void LiveUpdater::start_checkpoint_timeout(std::uint32_t requested_s) {
   // The deadline ensures that the requester gets a reply even if the disk hangs. The timeout given
   // with `live-update -t` is meant for open transactions, so it can extend the deadline but not
   // shorten it.
   checkpoint_deadline_ = std::chrono::steady_clock::now() +
-                         std::max(std::chrono::seconds(request.timeout_s), start_timeout_);
-  hooks_.schedule_step();
-  return {};
+                         std::max(std::chrono::seconds(requested_s), start_timeout_);
 }
 
 void LiveUpdater::cancel() {
@@ -94,6 +99,7 @@ void LiveUpdater::cancel() {
 void LiveUpdater::clear_request() {
   request_.reset();
   program_.reset();
+  hooks_.resume_history();
 }
 
 void LiveUpdater::fail(const std::string& text) {
@@ -109,8 +115,17 @@ void LiveUpdater::outcome_consumed() {
 
 bool LiveUpdater::step() {
   if (std::exchange(outcome_consumed_, false)) hooks_.release_marker();
-  if (swapping_) return swapping_ = swap_->step();
+  if (swapping_) {
+    swapping_ = swap_->step();
+    if (!swapping_) hooks_.resume_history();
+    return swapping_;
+  }
   if (!request_) return false;
+  if (awaits_history_ && !hooks_.finish_history(new_command_line())) {
+    start_checkpoint_timeout(request_->timeout_s);
+    return true;
+  }
+  awaits_history_ = false;
   if (hooks_.checkpoint_busy()) {
     if (std::chrono::steady_clock::now() < checkpoint_deadline_) return true;
     fail("Timed out writing a checkpoint before the update.");

@@ -40,6 +40,12 @@ class LiveUpdater final : public UpdateHost {
     std::function<void()> release_marker;
     /// Requests a call to step() at the end of the current loop iteration.
     std::function<void()> schedule_step;
+    /// Returns false while the history is being completed, because a daemon with the given command
+    /// line would not continue it.
+    std::function<bool(std::vector<std::string>)> finish_history =
+        [](const std::vector<std::string>&) { return true; };
+    /// Called when an update or hot swap is abandoned.
+    std::function<void()> resume_history = [] {};
   };
   /// `timeout` is the time that the new binary has to become ready.
   /// `session` and `supervisor` must outlive this object.
@@ -72,6 +78,7 @@ class LiveUpdater final : public UpdateHost {
  private:
   void fail(const std::string& text);
   void clear_request();
+  void start_checkpoint_timeout(std::uint32_t requested_s);
   void hand_over();
   /// Returns the command line for the new binary.
   [[nodiscard]] std::vector<std::string> new_command_line() const;
@@ -84,7 +91,8 @@ class LiveUpdater final : public UpdateHost {
   bool swapping_ = false;
   std::optional<UpdateRequest> request_;  ///< Set while an update is being prepared.
   Descriptor program_;
-  bool same_formats_ = false;          ///< This binary can read the state that the new one writes.
+  bool same_formats_ = false;  ///< This binary can read the state that the new one writes.
+  bool awaits_history_ = false;
   bool checkpoint_requested_ = false;  ///< The pre-update checkpoint has been requested.
   std::chrono::steady_clock::time_point checkpoint_deadline_;
   bool outcome_consumed_ = false;

@@ -72,8 +72,7 @@ Result<void> StockUpdate::begin(const UpdateRequest& request, Descriptor binary)
   // Version 1 cannot store features.
   features_ = stream_version == 2 ? swap::stock_features(binary.get()) : 0;
   identity_ = supervisor::file_identity(status);
-  started_us_ = deps_.server.clock().monotonic_us();
-  deps_.server.admission().hold_transaction_starts(true);
+  awaits_history_ = true;
   VXS_CRASH_POINT("swap-begun");
   return {};
 }
@@ -98,6 +97,13 @@ std::string StockUpdate::format_long_transactions() const {
 }
 
 bool StockUpdate::step() {
+  if (awaits_history_) {
+    if (!deps_.catch_up_history()) return true;
+    awaits_history_ = false;
+    started_us_ = deps_.server.clock().monotonic_us();
+    deps_.server.admission().hold_transaction_starts(true);
+    spdlog::info("live update: holding back new transactions");
+  }
   const auto finished = transactions_finished();
   if (finished && (!*finished || deps_.server.has_more_work())) return true;
   const std::string error_text = finished ? hand_over() : finished.error().text();

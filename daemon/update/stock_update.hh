@@ -1,6 +1,6 @@
-// Handles a CONTROL live-update request whose target is C xenstored (a hot swap). It waits for open
-// transactions, quiesces the daemon, writes the state stream and exits. The supervisor then
-// executes C xenstored.
+// Handles a CONTROL live-update request whose target is C xenstored (a hot swap). It waits for the
+// history and for open transactions, quiesces the daemon, writes the state stream and exits. The
+// supervisor then executes C xenstored.
 #pragma once
 
 #include <cstdint>
@@ -38,6 +38,8 @@ class StockUpdate {
     RingServer* rings = nullptr;
     /// Checks whether an update is possible now. The error text is sent to the requester.
     std::function<Result<void>()> check_update_allowed;
+    /// See HistoryEnding::catch_up().
+    std::function<bool()> catch_up_history;
     /// Executes all requests that have been read and waits until their records are durable. No
     /// further requests are read afterwards.
     std::function<Result<void>()> quiesce;
@@ -79,7 +81,8 @@ class StockUpdate {
   std::optional<UpdateRequest> request_;
   std::string identity_;        ///< Identity of the executable when it was validated.
   std::uint32_t features_ = 0;  ///< The Feature bits that guests can keep.
-  std::int64_t started_us_ = 0;
+  bool awaits_history_ = false;
+  std::int64_t started_us_ = 0;  ///< When the wait for open transactions began.
   Descriptor marker_fd_;
 };
 

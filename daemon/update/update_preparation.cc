@@ -1,15 +1,8 @@
 #include "daemon/update/update_preparation.hh"
 
-#include <chrono>
-
 #include "store/state/system_state.hh"
 
 namespace vxs::daemon {
-namespace {
-
-constexpr std::chrono::milliseconds kSwapHistoryTimeout{200};
-
-}  // namespace
 
 Result<void> UpdatePreparation::check_allowed() const {
   if (!deps_.supervisor.connected())
@@ -45,9 +38,8 @@ Result<void> UpdatePreparation::quiesce() const {
   if (!save_state()) {
     return io_error("timed out waiting for the latest journal records to become durable");
   }
-  // The history may still lag. It catches up from the journal when vxenstored next runs on this
-  // host.
-  deps_.history.stop(kSwapHistoryTimeout, [this] { deps_.supervisor.heartbeat(); });
+  deps_.history.ending().finish(/*has_waiting_clients=*/true,
+                                [this] { deps_.supervisor.heartbeat(); });
   return {};
 }
 

@@ -44,6 +44,8 @@ constexpr std::uint64_t kMinSpareFileBytes = 1U << 20U;
 constexpr std::uint64_t kGitBytesPerHeapByte = 2;
 /// Two full packs, so that the history makes progress when it resumes.
 constexpr std::uint64_t kResumeMarginBytes = 4U << 20U;
+/// The end of recording leaves this much for other programs, or half of the free space if less.
+constexpr std::uint64_t kEndingKeepFreeMib = 16;
 /// Further repairs without a successful write count as a failure.
 constexpr unsigned kMaxImmediateRepairs = 3;
 constexpr int kRecordsPerBatch = 512;
@@ -132,7 +134,7 @@ Follower::Follower(DaemonLink& daemon, const pb::Task& task, Descriptor state_di
       options_(writer_options(task)),
       state_directory_(std::move(state_directory)),
       resync_from_(task.follow().resync_from()) {
-  options_.stopping = &stopping_;
+  options_.stopping = &postpones_maintenance_;
   options_.expiry_env = env_.get();
   progress_.set_user(confinement::User::current().name);
   keep_free_env_.reserve(
@@ -147,6 +149,7 @@ void Follower::run() {
   while (!run_writer() && !is_directory_replaced()) {
     aggregate_snapshot_.reset();
     if (std::exchange(reopen_immediately_, false)) continue;
+    progress_.set_has_final_attempt_failed(is_ending() && !is_final_attempt_due_);
     if (awaits_space_) {
       if (!wait_for_space()) return;
       continue;
@@ -204,17 +207,31 @@ bool Follower::is_directory_replaced() const {
 void Follower::poll_daemon(std::chrono::milliseconds timeout) {
   daemon_.receive_updates(timeout);
   const pb::Update& state = daemon_.state();
-  keep_free_env_.set_limit({.percent = state.keep_free_percent(), .mib = state.keep_free_mib()});
-  if (state.has_stop_ms() && !stopping_.exchange(true)) {
+  if (state.is_ending() != is_ending()) set_ending(state.is_ending());
+  const std::uint32_t mib = state.keep_free_mib();
+  keep_free_env_.set_limit({.percent = state.keep_free_percent(),
+                            .mib = std::min(mib, ending_keep_free_mib_.value_or(mib))});
+  if (state.has_stop_ms() && !std::exchange(stopping_, true)) {
     backlog_deadline_ = Clock::now() + std::chrono::milliseconds(state.stop_ms());
   }
+  postpones_maintenance_ = stopping_ || is_ending();
+}
+
+void Follower::set_ending(bool is_ending) {
+  is_final_attempt_due_ = is_ending;
+  progress_.clear_has_final_attempt_failed();
+  ending_keep_free_mib_.reset();
+  if (!is_ending) return;
+  const std::uint64_t free_mib = env_->space(options_.repository).free >> 20U;
+  ending_keep_free_mib_ = static_cast<std::uint32_t>(std::min(kEndingKeepFreeMib, free_mib / 2));
 }
 
 bool Follower::sleep(std::chrono::milliseconds time) {
-  for (const auto end = Clock::now() + time; !stopping_ && Clock::now() < end;) {
+  for (const auto end = Clock::now() + time;
+       !stopping_ && !is_final_attempt_due_ && Clock::now() < end;) {
     poll_daemon(std::chrono::ceil<std::chrono::milliseconds>(end - Clock::now()));
   }
-  return !stopping_;
+  return !stopping_ || is_final_attempt_due_;
 }
 
 bool Follower::is_too_far_behind(const store::JournalTail& tail) const {
@@ -323,6 +340,7 @@ bool Follower::fail(const Error& error) {
 void Follower::clear_failure() {
   repairs_ = 0;
   has_retried_for_space_ = false;
+  progress_.clear_has_final_attempt_failed();
   if (failing()) {
     progress_.set_state(pb::Progress::STATE_WRITING);
     is_suspension_logged_ = false;
@@ -353,6 +371,7 @@ void Follower::create_spare_file() {
   spare_bytes_ = wanted_spare_bytes();
   const bool exists = env_->exists(spare_file());
   if (task_.follow().in_memory() || (exists && awaits_space_)) return;
+  if (is_ending() && !awaits_space_) return;  // The last records may need its space.
   const DiskSpace space = env_->space(options_.repository);
   const std::uint64_t bytes = std::min({spare_bytes_, space.total / 64, space.free});
   // During a suspension, take back whatever is left of it before another program does.
@@ -398,7 +417,8 @@ bool Follower::wait_for_space() {
       }
     }
     const std::uint64_t shortfall = space_shortfall();
-    if (writer && (shortfall == 0 || stopping_)) writer->save_clock();
+    if (writer && (shortfall == 0 || stopping_ || is_final_attempt_due_)) writer->save_clock();
+    if (is_final_attempt_due_) break;  // The waiting records may fit although a full tree does not.
     // Removing temporary files and superseded packs may have been enough, but try that only once.
     if (shortfall == 0 && (suspended() || !std::exchange(has_retried_for_space_, true))) break;
     suspend(shortfall);
@@ -451,7 +471,7 @@ bool Follower::write_reset_commit(store::HistoryWriter& writer, Seq from, Seq re
   if (next == store::JournalTail::Next::kReset) next = tail.next(on_record);
   // The record is not durable yet, so try again later.
   if (next == store::JournalTail::Next::kEnd) {
-    (void)sleep(kBusyPause);
+    poll_daemon(kBusyPause);
     return true;
   }
   // The start record is missing if the journal was not writable when that daemon started.
@@ -580,6 +600,7 @@ bool Follower::recover_lost_aggregate(store::HistoryWriter& writer, const store:
 // --- The main loop ----------------------------------------------------------
 
 bool Follower::run_writer() {
+  is_final_attempt_due_ = false;
   if (!directory_ && !is_directory_replaced()) {
     if (const auto acquired = acquire_directory(); !acquired) return fail(acquired.error());
   }
@@ -672,7 +693,10 @@ bool Follower::follow(store::HistoryWriter& writer) {
   while (true) {
     poll_daemon();
     if (is_directory_replaced()) return true;
-    if (daemon_.take_publish_request()) scheduler.request_publish();
+    if (daemon_.take_publish_request()) {
+      scheduler.request_publish();
+      if (is_ending()) scheduler.hurry();
+    }
     if (daemon_.take_urgent_request()) scheduler.request_urgent();
     if (!recover_lost_aggregate(writer, *tail, scheduler)) return false;
     writer.set_lag(scheduler.lag().count());
@@ -704,7 +728,7 @@ bool Follower::follow(store::HistoryWriter& writer) {
     }
     scheduler.mark_caught_up();
     if (!scheduler.has_unpublished()) {
-      const auto more = maintain(writer);
+      const auto more = is_ending() ? Result<bool>(false) : maintain(writer);
       if (!more) return fail(more.error());
       if (*more) {
         // Most maintenance runs only when all commits are published, so publish early.

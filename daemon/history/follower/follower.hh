@@ -100,6 +100,7 @@ class Follower {
   void report_progress(store::HistoryWriter& writer);
   void log_warnings(store::HistoryWriter& writer);
   void send_progress();
+  [[nodiscard]] bool is_ending() const { return ending_keep_free_mib_.has_value(); }
   [[nodiscard]] bool failing() const { return progress_.state() != pb::Progress::STATE_WRITING; }
   [[nodiscard]] bool suspended() const {
     return progress_.state() == pb::Progress::STATE_SUSPENDED;
@@ -124,7 +125,10 @@ class Follower {
 
   /// Applies the daemon's updates. If there is none, waits up to `timeout` for one.
   void poll_daemon(std::chrono::milliseconds timeout = {});
-  /// Sleeps for the given time. Returns false immediately if the daemon is stopping.
+  /// Prepares for the end of recording, or returns to normal operation; see Update.is_ending.
+  void set_ending(bool is_ending);
+  /// Sleeps for the given time, or until the final attempt is due. Otherwise returns false
+  /// immediately if the daemon is stopping.
   bool sleep(std::chrono::milliseconds time);
   /// Returns true if the daemon's time for a backlog has elapsed and many records are still unread.
   [[nodiscard]] bool is_too_far_behind(const store::JournalTail& tail) const;
@@ -142,8 +146,13 @@ class Follower {
   pb::Progress progress_;
   std::string sent_progress_;  ///< Serialised.
 
-  std::atomic<bool> stopping_{false};
+  bool stopping_ = false;
   Clock::time_point backlog_deadline_;  ///< Set together with stopping_.
+  /// While recording ends, the free space that the history leaves even then.
+  std::optional<std::uint32_t> ending_keep_free_mib_;
+  /// Recording ends, and the repository has not been opened since that became known.
+  bool is_final_attempt_due_ = false;
+  std::atomic<bool> postpones_maintenance_{false};  ///< While stopping or ending.
   /// Opening a new writer may cure the error, so skip the retry delay.
   bool reopen_immediately_ = false;
   unsigned repairs_ = 0;  ///< Since the last successful write.

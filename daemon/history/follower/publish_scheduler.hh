@@ -82,6 +82,8 @@ class PublishScheduler {
   }
   /// Requests early publication of the records that are currently in the journal.
   void request_publish() noexcept { request_ = Request::kAll; }
+  /// Waives kMinPublishInterval for the next publication.
+  void hurry() noexcept { published_at_ = {}; }
   /// Like request_publish(), but takes effect only once there is urgent data.
   void request_urgent() noexcept { request_ = std::max(request_, Request::kUrgent); }
   /// Call when nothing is left to publish or maintain, so that an earlier request does not apply to

@@ -26,3 +26,11 @@ vxs_add_test(history_publications
 vxs_add_test(history_retention
   PYTHON retention_test.py
   RUNS simulated_host)
+
+vxs_add_test(history_ending
+  PYTHON ending_test.py
+  RUNS simulated_host)
+
+vxs_add_test(history_archive_location
+  PYTHON archive_location_test.py
+  RUNS simulated_host)

@@ -65,6 +65,7 @@ class HistoryDriver {
   HistoryDriver& operator=(const HistoryDriver&) = delete;
 
   HistoryProcess* operator->() { return &process_; }
+  HistoryProcess& operator*() { return process_; }
 
   // Serves the process until `condition` is true. Returns false on timeout.
   template <typename Condition>

@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "daemon/history/follower/publish_scheduler.hh"
+#include "daemon/history/history_ending.hh"
 #include "store/base/packet.hh"
 #include "store/journal/writer/open_journal.hh"
 #include "tests/integration/daemon/history/history_driver.hh"
@@ -308,6 +309,33 @@ TEST_F(HistoryProcessTest, AbortedProcessExitsEarlyAndNextProcessCatchesUp) {
     EXPECT_LT(history.released_seq(), count);
   }
   EXPECT_TRUE(start().run_until_durable(count)) << "aborting must not lose records";
+}
+
+TEST_F(HistoryProcessTest, EndingTimesOutAndLogsTheMissingRecords) {
+  commit(1);
+  auto history = start();
+  ASSERT_TRUE(history.run_until_durable(1));
+  support::stop_process(history->pid());
+  commit(4);
+  HistoryEnding ending(&*history, *journal_, 300ms);
+  ASSERT_TRUE(history.run_until([&] { return ending.catch_up(); }));
+  ending.finish(/*has_waiting_clients=*/true, [] {});
+  EXPECT_THAT(
+      history.log(),
+      ElementsAre(StartsWith("warning: cannot record #2..#5 before the history ends: timed out")));
+}
+
+TEST_F(HistoryProcessTest, EndingOmitsLaterRecordsUntilItIsCancelled) {
+  commit(3);
+  auto history = start();
+  HistoryEnding ending(&*history, *journal_, support::kDefaultTimeout);
+  ASSERT_FALSE(ending.finish_now());
+  commit(2);
+  ASSERT_TRUE(history.run_until([&] { return ending.finish_now(); }));
+  EXPECT_EQ(history->durable_seq(), 3U);
+  ending.cancel();
+  EXPECT_TRUE(history.run_until_durable(5));
+  EXPECT_EQ(history.snapshot_count(), 0);
 }
 
 TEST_F(HistoryProcessTest, StoppedProcessCountsAsStalledDespiteItsLastReport) {
@@ -641,6 +669,34 @@ TEST_F(HistoryOnSmallDisk, RedactsWithoutAnyFreeSpaceAndThenCatchesUp) {
   history.stop();
   EXPECT_EQ(history.snapshot_count(), 0) << "there must be no gap";
   EXPECT_EQ(history_test::fsck_errors(config_.history_dir()), "");
+}
+
+TEST_F(HistoryOnSmallDisk, CancelledEndingRestoresKeepFree) {
+  set_free(3 * kMib);
+  commit(5);
+  auto history = start();
+  ASSERT_TRUE(history.run_until_state(State::kSuspended));
+  HistoryEnding ending(&*history, *journal_, support::kDefaultTimeout);
+  ASSERT_TRUE(history.run_until([&] { return ending.catch_up(); }));
+  EXPECT_EQ(history->durable_seq(), 5U);
+  ending.cancel();
+  commit(5);
+  history->publish_soon();
+  EXPECT_TRUE(history.run_until_state(State::kSuspended));
+  EXPECT_EQ(history->durable_seq(), 5U);
+}
+
+TEST_F(HistoryOnSmallDisk, EndingDoesNotWaitForAReadOnlyDisk) {
+  commit(5);
+  start().stop();
+  commit(5);
+  disk_->set_read_only(true);
+  auto history = start();
+  ASSERT_TRUE(history.run_until_state(State::kFailing));
+  HistoryEnding ending(&*history, *journal_, 1h);
+  ASSERT_TRUE(history.run_until([&] { return ending.catch_up(); }));
+  ending.finish(/*has_waiting_clients=*/false, [] {});
+  EXPECT_THAT(history.log().back(), testing::HasSubstr("ends: the history cannot be written"));
 }
 
 // The history must leave disk space for other programs.

@@ -1,4 +1,4 @@
-// Tests that the history delays shutdown only briefly and never delays a request.
+// Tests that the history is complete after a shutdown, and never delays a request.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -16,6 +16,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
+#include "tests/support/history/git_tool.hh"
 #include "tests/support/long_run.hh"
 #include "tests/support/processes.hh"
 #include "tests/support/requests.hh"
@@ -74,46 +75,31 @@ class Flood {
   std::thread thread_;  // declared last because it uses the other members
 };
 
-// A shutdown must wait neither for unread records nor for the compaction of packs, which can take
-// many seconds after a million commits. `tests/long thresholds` runs at that scale.
-TEST(Stop, LeavesBacklogToNextStart) {
+// A shutdown must not wait for the compaction of packs, which can take many seconds after a million
+// commits. `tests/long thresholds` runs at that scale.
+TEST(Stop, RecordsALargeBacklog) {
   support::reserve_shared_memory();
   VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
-  const auto write = [&daemon](const std::string& directory, long count) {
-    const Flood flood(daemon.socket_path(), directory);
+  const auto write = [&daemon](long count) {
+    const Flood flood(daemon.socket_path(), "/flood");
     return support::eventually([&] { return flood.written() >= count; }, std::chrono::minutes(30));
   };
-  const auto has_caught_up = [&daemon] {
-    WireClient client(daemon.socket_path());
-    return support::eventually(
-        [&] { return test::status_value(client, "history-lag-records") == "0"; });
-  };
-  ASSERT_TRUE(write("/flood", support::run_size(1000L)) && has_caught_up()) << daemon.output();
+  ASSERT_TRUE(write(support::run_size(1000L)));
+  WireClient client(daemon.socket_path());
+  ASSERT_TRUE(support::eventually(
+      [&] { return test::status_value(client, "history-lag-records") == "0"; }));
 
-  // Deep paths cost the history far more than the daemon.
-  std::string deep_directory;
-  for (int level = 0; level < 80; ++level) deep_directory += "/d";
-  // The best of three rounds counts, because the machine may be busier during one of the two times.
-  bool is_prompt = false;
-  for (int round = 0; round < 3 && !is_prompt; ++round) {
-    const pid_t history = daemon.history_pid();
-    support::stop_process(history);
-    ASSERT_TRUE(write(deep_directory, 20'000));
-    const Flood flood(daemon.socket_path(), "/flood");
-    ASSERT_EQ(::kill(history, SIGCONT), 0);
-
-    const auto begin = steady_clock::now();
-    ASSERT_EQ(daemon.terminate(), 0);
-    const auto stop_time = duration_cast<milliseconds>(steady_clock::now() - begin);
-    daemon.restart();
-    ASSERT_TRUE(has_caught_up()) << daemon.output();
-    const auto catch_up_time = duration_cast<milliseconds>(steady_clock::now() - begin) - stop_time;
-    std::printf("stopped in %ld ms, and caught up in %ld ms\n",
-                static_cast<long>(stop_time.count()), static_cast<long>(catch_up_time.count()));
-    // On any machine, the history may use the first 250 ms for its backlog.
-    is_prompt = stop_time - milliseconds(250) < catch_up_time / 2;
-  }
-  EXPECT_TRUE(is_prompt);
+  const pid_t history = daemon.history_pid();
+  support::stop_process(history);
+  ASSERT_TRUE(write(10'000));
+  ASSERT_EQ(support::write(client, "/last", "acknowledged"), "");
+  ASSERT_EQ(::kill(history, SIGCONT), 0);
+  const auto begin = steady_clock::now();
+  ASSERT_EQ(daemon.terminate(), 0);
+  std::printf("stopped in %ld ms\n",
+              static_cast<long>(duration_cast<milliseconds>(steady_clock::now() - begin).count()));
+  EXPECT_NE(history_test::git_ok(daemon.history_dir(), "grep acknowledged main"), "");
+  EXPECT_EQ(daemon.output().find("cannot record"), std::string::npos) << daemon.output();
   EXPECT_EQ(daemon.output().find("as a single gap commit"), std::string::npos) << daemon.output();
 }
 

@@ -30,7 +30,7 @@ vxs_test(update_integration_test
     swap/synthetic_stream_test.cc
     swap/take_over_test.cc
     swap/version_2_test.cc
-  LINK vxs_daemon vxs_guest_modes vxs_test_support
+  LINK vxs_daemon vxs_guest_modes vxs_test_history vxs_test_support
   RUNS fake_xenstored_4_22 fakexen hang_before_ready update_dummy vxenstored vxs
   LABELS sanitize_long)
 

@@ -11,7 +11,9 @@
 #include <thread>
 
 #include "tests/integration/daemon/update/swap/swap_fixture.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/processes.hh"
+#include "tests/support/store_dump.hh"
 
 namespace vxs::test {
 namespace {
@@ -257,7 +259,11 @@ TEST_P(GuestsDuringSwap, F7_GuestDestroyedDuringSwapIsReleasedOnce) {
             "OK");
   // After its last flush, vxenstored waits 200 ms for a history process that does not respond.
   const bool is_delayed = GetParam() == Direction::kToStock;
-  if (is_delayed) support::stop_process(history_pid());
+  if (is_delayed) {
+    ASSERT_TRUE(
+        support::eventually([&] { return status_value(dom0, "history-lag-records") == "0"; }));
+    support::stop_process(history_pid());
+  }
   requester.send({.type = support::kControl,
                   .req_id = 0,
                   .tx_id = 0,

@@ -14,7 +14,9 @@
 #include "tests/integration/daemon/update/swap/swap_fixture.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/history/git_tool.hh"
 #include "tests/support/shared_memory.hh"
+#include "tests/support/store_dump.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::test {
@@ -41,10 +43,39 @@ class SwapRoundTrip : public SwapFixture {
   static std::string end(FrameClient& client, std::uint32_t tx) {
     return client.call(support::kTransactionEnd, zstrings({"T"}), tx).error();
   }
-  // Waits until vxenstored has opened the new binary, after a `live-update -s` that was sent
+  // Waits until vxenstored holds back new transactions, after a `live-update -s` that was sent
   // without waiting for the reply.
-  [[nodiscard]] bool wait_for_update_start() const { return wait_for_log("(not vxenstored)"); }
+  [[nodiscard]] bool wait_for_update_start() const {
+    return wait_for_log("holding back new transactions");
+  }
 };
+
+TEST_F(SwapRoundTrip, RollbackServesUntilTheHistoryHasTheAcknowledgedWrites) {
+  swap_to_vxenstored();
+  WireClient conn = client();
+  ASSERT_TRUE(
+      support::eventually([&] { return status_value(conn, "history-lag-records") == "0"; }));
+  const std::string repository = status_value(conn, "history-repository");
+  const auto history = static_cast<pid_t>(status_number(conn, "history-pid"));
+  support::stop_process(history);
+  ASSERT_EQ(write(conn, "/before", "1"), "");
+  WireClient requester = client();
+  ASSERT_EQ(control(requester, {"-f", stock_binary()}), "OK");
+  requester.send({.type = support::kControl,
+                  .req_id = 0,
+                  .tx_id = 0,
+                  .payload = zstrings({"live-update", "-s"})});
+  ASSERT_TRUE(wait_for_log("(not vxenstored)"));
+  const std::uint32_t tx = begin(conn);
+  ASSERT_EQ(write(conn, "/meanwhile", "1", tx), "");
+  ASSERT_EQ(end(conn, tx), "");
+  ASSERT_NE(program(), stock_binary());
+  ASSERT_EQ(::kill(history, SIGCONT), 0);
+  ASSERT_EQ(requester.reply().payload, zstrings({"OK"}));
+  EXPECT_EQ(program(), stock_binary());
+  EXPECT_THAT(history_test::git_ok(repository, "ls-tree main"),
+              testing::AllOf(HasSubstr("before"), HasSubstr("meanwhile")));
+}
 
 TEST_F(SwapRoundTrip, H7_PreservesPidConnectionsAndNodes) {
   WireClient conn = client();
