@@ -14,6 +14,7 @@
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/crash_record.hh"
 #include "daemon/process/host_info.hh"
+#include "daemon/process/second_start.hh"
 #include "daemon/recovery/connections.hh"
 #include "daemon/recovery/shutdown_marker.hh"
 #include "daemon/supervisor/protocol/handover.hh"
@@ -182,7 +183,9 @@ void Daemon::add_control_commands() {
       .history = history_->process(),
       .user = resources_.user.name,
       .is_state_directory_hung = resources_.files.is_state_directory_hung()};
-  const auto report_status = [sources](ControlArgs args) {
+  const auto report_status = [this, sources](ControlArgs args) -> ControlResult {
+    if (args.size() == 1 && args[0] == process::kProbeArgument)
+      return is_stopping_ ? process::kStoppingReply : "OK";
     return handle_status_command(sources, args);
   };
   control.add(client::kStatusCommand, {.parameters = "[no-publish]", .run = report_status});

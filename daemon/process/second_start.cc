@@ -22,8 +22,7 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-/// Allows for a clean shutdown, which waits up to five seconds for the history and then writes a
-/// checkpoint.
+/// Allows for the end of a clean shutdown, which completes the history and writes a checkpoint.
 constexpr std::chrono::seconds kTimeout{20};
 constexpr int kProbeIntervalMs = 20;
 /// A daemon that has been signalled to stop may still send one or two replies.
@@ -36,12 +35,14 @@ struct Probe {
   Descriptor connection;  ///< empty if no process is listening
   pid_t listener = 0;
   int replies = 0;
+  Clock::time_point stopping_at{};  ///< when the daemon last reported that it is shutting down
 };
 
 bool send_request(int connection) {
-  using namespace std::string_view_literals;
+  // Other daemons reject this request, which also counts as a reply.
+  const std::string payload = std::string("vxs-status") + '\0' + kProbeArgument + '\0';
   std::string request;
-  return protocol::append_frame(request, protocol::MessageType::kRead, 0, 0, "/\0"sv) &&
+  return protocol::append_frame(request, protocol::MessageType::kControl, 0, 0, payload) &&
          ::send(connection, request.data(), request.size(), MSG_NOSIGNAL) ==
              static_cast<ssize_t>(request.size());
 }
@@ -57,13 +58,19 @@ Probe start_probe(const std::string& path) {
 }
 
 /// Waits briefly for a reply and sends the next request. Returns true once kRequiredReplies replies
-/// have arrived. Resets the probe if the connection fails.
+/// have arrived from a daemon that is not shutting down. Resets the probe if the connection fails.
 bool poll_probe(Probe& probe) {
   pollfd poll_fd{probe.connection.get(), POLLIN, 0};
   if (::poll(&poll_fd, 1, kProbeIntervalMs) <= 0) return false;
   char reply[protocol::kHeaderSize + protocol::kMaxPayload];
-  if (::recv(probe.connection.get(), reply, sizeof(reply), 0) > 0) {
-    if (++probe.replies == kRequiredReplies) return true;
+  if (const ssize_t size = ::recv(probe.connection.get(), reply, sizeof(reply), 0); size > 0) {
+    if (std::string_view(reply, static_cast<std::size_t>(size)).find(kStoppingReply) !=
+        std::string_view::npos) {
+      probe.stopping_at = Clock::now();
+      (void)::poll(nullptr, 0, kProbeIntervalMs);
+    } else if (++probe.replies == kRequiredReplies) {
+      return true;
+    }
     if (send_request(probe.connection.get())) return false;
   }
   probe = {};
@@ -135,6 +142,7 @@ Result<std::string> wait_for_reply(const config::Config& config, pid_t holder,
     if (!probe.connection && !signalled && holder != 1) {
       signalled = handles_signal(holder, SIGHUP) && ::kill(holder, SIGHUP) == 0;
     }
+    deadline = std::max(deadline, probe.stopping_at + kTimeout);
     if (Clock::now() >= deadline) {
       return rejected(fmt::format("{}; no reply on socket {}", acquire_error, path));
     }

@@ -11,6 +11,11 @@
 
 namespace vxs::process {
 
+/// A second start probes the daemon with this argument of CONTROL vxs-status. A daemon that still
+/// serves but is shutting down sends kStoppingReply, and the second start then waits for its exit.
+inline constexpr const char* kProbeArgument = "probe";
+inline constexpr const char* kStoppingReply = "stopping";
+
 /// Either the resources that this process needs in order to serve, or a message that identifies the
 /// daemon that is already serving. In the latter case the process exits with status 0, as launchers
 /// expect from a redundant start.

@@ -63,7 +63,7 @@ class PlainTest(LiveHistoryTest):
 
     def stop(self):
         self.client.call("mkdir", "/end")  # Commits the pending watches.
-        # A stopping daemon gives its history only five seconds to catch up.
+        # A stopping daemon gives its history only 30 seconds to catch up.
         wait_until(self.is_history_current, "the history is current")
         self.supervisor.stop()
 
