@@ -370,30 +370,50 @@ std::string refusal_reason(const reader::NodeChange& change, const OldNode& old,
   if (xen::is_command_node(change.path) && change.value_changed() && !creates_empty_node)
     return "the node carries requests to the VM, which would act on an older value";
   if (change.created && !old.has_value) return "the value is not in the history";
+  if (change.value_changed() && old.at_head && !old.at_head->value)
+    return "the current value is not in the history, so it would be lost";
   if (change.perms_changed() && old.perms != old.wire_perms)
     return "the permissions refer to a destroyed domain";
   return change.created ? writers.describe_recreate_conflict(change.path)
                         : writers.describe_conflict(change.path);
 }
 
-/// Compares `nodes` with the running store and returns the changes that restore them. Adds one
-/// message to `skipped` for each value that cannot be restored.
+/// The values that cannot be restored.
+struct SkippedValues {
+  std::vector<std::string> messages;
+  std::size_t written_count = 0;  ///< those that may have been replaced since the revision
+};
+
+/// Returns true if the existing node may no longer have the hidden value of the revision.
+bool may_be_replaced(const OldNode& old, const CurrentNode& current, const LaterWriters& writers) {
+  // A hidden value is never empty, and stays hidden until it is replaced.
+  return writers.may_have_written(old.path) || current.value->empty() || !old.at_head ||
+         old.at_head->value;
+}
+
+/// Compares `nodes` with the running store and returns the changes that restore them. Adds the
+/// values that cannot be restored to `skipped`.
 Result<std::vector<RestoreStep>> plan_restore(Transaction& transaction,
                                               const std::vector<OldNode>& nodes,
                                               std::size_t ancestor_count,
                                               const AffectedDomains& domains,
-                                              const LaterWriters& writers,
-                                              std::vector<std::string>& skipped) {
+                                              const LaterWriters& writers, SkippedValues& skipped) {
   std::vector<RestoreStep> steps;
   for (std::size_t i = 0; i < nodes.size(); ++i) {
     const OldNode& old = nodes[i];
     const auto current = VXS_TRY(transaction.read(old.path));
     if (current && i < ancestor_count) continue;
     if (!old.has_value) {
-      skipped.push_back(fmt::format(
-          "skipped the value of {}: it is masked or omitted in the history; {}", old.path,
-          current ? "the node keeps its current value"
-                  : "--force creates the node with an empty value"));
+      std::string_view outcome = "--force creates the node with an empty value";
+      if (current && may_be_replaced(old, *current, writers)) {
+        outcome = "the node keeps its current value, which may be from a later write";
+        ++skipped.written_count;
+      } else if (current) {
+        outcome = "the node keeps its current value";
+      }
+      skipped.messages.push_back(
+          fmt::format("skipped the value of {}: it is masked or omitted in the history; {}",
+                      old.path, outcome));
     }
     RestoreStep step;
     reader::NodeChange& change = step.change;
@@ -459,32 +479,51 @@ void print_steps(Context& context, const std::vector<RestoreStep>& steps, bool i
   context.out.flush();
 }
 
+/// A subtree that was created after the revision.
+struct LaterSubtree {
+  std::string path;
+  bool has_hidden_value = false;
+};
+
 /// The nodes to restore, and the clients that have changed them since the revision.
 struct RestoreSource {
   std::vector<OldNode> nodes;
   std::size_t ancestor_count = 0;
   AffectedDomains domains;
   LaterWriters writers;
-  std::vector<std::string> kept;  ///< the subtrees that were created after the revision
+  std::vector<LaterSubtree> kept;
 };
 
-/// Returns the roots of the subtrees below `path` that only `head_tree` has.
-Result<std::vector<std::string>> find_later_subtrees(const reader::TreeView& old_tree,
-                                                     const reader::TreeView& head_tree,
-                                                     const std::string& path) {
-  std::vector<std::string> roots;
+/// Returns the subtrees below `path` that only `head_tree` has.
+Result<std::vector<LaterSubtree>> find_later_subtrees(const reader::TreeView& old_tree,
+                                                      const reader::TreeView& head_tree,
+                                                      const std::string& path) {
+  std::vector<LaterSubtree> roots;
   VXS_TRY(reader::diff_trees(old_tree, head_tree, path, [&](const reader::NodeChange& change) {
-    const bool is_below_root = !roots.empty() && protocol::is_below(change.path, roots.back());
-    if (change.created && !change.removed && !is_below_root) roots.push_back(change.path);
+    if (!change.created || change.removed) return true;
+    if (roots.empty() || !protocol::is_below(change.path, roots.back().path))
+      roots.push_back({change.path});
+    roots.back().has_hidden_value |= store::is_incomplete_value(change.new_value.value_or(""));
     return true;
   }));
   return roots;
 }
 
-void print_kept(const std::vector<std::string>& kept) {
-  if (kept.empty()) return;
-  std::cerr << "vxs: nodes that were created after that revision are kept; to remove them, run:\n";
-  for (const std::string& path : kept) std::cerr << "    xenstore-rm " << printable(path) << '\n';
+/// Without `force`, prints no command that would remove a value which the history lacks.
+void print_kept(const std::vector<LaterSubtree>& kept, bool force) {
+  std::string commands;
+  for (const LaterSubtree& subtree : kept) {
+    if (force || !subtree.has_hidden_value) {
+      commands += "    xenstore-rm " + printable(subtree.path) + '\n';
+    } else {
+      std::cerr << "vxs: " << printable(subtree.path)
+                << " was created after that revision and is kept; removing it would lose a value "
+                   "that is not in the history\n";
+    }
+  }
+  if (commands.empty()) return;
+  std::cerr << "vxs: nodes that were created after that revision are kept; to remove them, run:\n"
+            << commands;
 }
 
 Result<RestoreSource> read_source(const Context& context, const RestoreOptions& options,
@@ -515,8 +554,8 @@ Result<RestoreSource> read_source(const Context& context, const RestoreOptions& 
       VXS_TRY(read_domains(*nodes, tree, reader::TreeView(repository, head_commit.tree)));
   // The nodes of a later domain with the same domid are not offered for removal.
   auto kept = VXS_TRY(find_later_subtrees(tree, {repository, head_commit.tree}, target.path));
-  std::erase_if(kept, [&](const std::string& path) {
-    return std::ranges::any_of(owning_guests(path), [&](DomId domid) {
+  std::erase_if(kept, [&](const LaterSubtree& subtree) {
+    return std::ranges::any_of(owning_guests(subtree.path), [&](DomId domid) {
       return domains.contains(domid) && !domains.at(domid).refusal.empty();
     });
   });
@@ -531,7 +570,7 @@ Result<std::optional<int>> try_restore(Context& context, const RestoreOptions& o
   if (!transaction.is_open()) {
     return io_error(fmt::format("cannot start a transaction: {}", std::strerror(errno)));
   }
-  std::vector<std::string> skipped;
+  SkippedValues skipped;
   const auto steps = VXS_TRY(plan_restore(transaction, source.nodes, source.ancestor_count,
                                           source.domains, source.writers, skipped));
   const auto refused_count =
@@ -545,10 +584,11 @@ Result<std::optional<int>> try_restore(Context& context, const RestoreOptions& o
     if (!result) return std::nullopt;
   }
   print_steps(context, steps, should_apply);
-  for (const std::string& message : skipped) std::cerr << "vxs: " << printable(message) << '\n';
-  print_kept(source.kept);
+  for (const std::string& message : skipped.messages)
+    std::cerr << "vxs: " << printable(message) << '\n';
+  print_kept(source.kept, options.force);
   if (steps.empty()) {
-    std::cerr << (skipped.empty() && source.kept.empty()
+    std::cerr << (skipped.messages.empty() && source.kept.empty()
                       ? "nothing to restore: the nodes already match that revision\n"
                       : "nothing else to restore\n");
   } else if (refused_count != 0 && !options.force) {
@@ -561,7 +601,10 @@ Result<std::optional<int>> try_restore(Context& context, const RestoreOptions& o
   } else if (!context.json()) {
     std::cerr << "restored " << plural(steps.size(), "node") << '\n';
   }
-  return kExitOk;
+  if (skipped.written_count == 0) return kExitOk;
+  std::cerr << "vxs: cannot restore " << plural(skipped.written_count, "value")
+            << " that may have changed since that revision; see the skipped paths above\n";
+  return kExitFailure;
 }
 
 /// Returns an error message if the history is not the one that the daemon writes (for example, a
@@ -625,8 +668,9 @@ Command restore_command() {
       "kept and listed. Without --apply, only prints the changes.\n\n"
       "Undoes one client's changes: the first client to change PATH after the revision. To protect "
       "other work, refuses nodes that a second client has changed, that a driver uses, that carry "
-      "requests to a VM, that belonged to a destroyed domain or a reused domid, or whose value is "
-      "not in the history. If any node is refused, changes nothing and exits with status 1.");
+      "requests to a VM, that belonged to a destroyed domain or a reused domid, or whose old or "
+      "current value is not in the history. If any node is refused, changes nothing and exits with "
+      "status 1. Also exits with status 1 if it skips a hidden value that was overwritten.");
   RestoreOptions& options = command.runs<RestoreOptions>(run);
   command.add("PATH", &options.path, "Subtree to restore").required();
   command.add("--at", &options.revision, "Restore from this revision").takes("REV").required();

@@ -8,12 +8,14 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "store/base/result.hh"
+#include "store/history/format/placeholders.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commits/entry.hh"
@@ -42,14 +44,22 @@ class LaterWriters {
           has_effect = true;
           return false;
         });
-        if (!diff_result || !has_effect) return diff_result.has_value();
+        if (!diff_result) return false;
       }
-      const std::size_t index = writers.add(commit, labels);
       const reader::CommitRequests parsed = reader::parse_requests(commit);
+      writers.has_unlisted_writes_ |=
+          !parsed.complete || commit.is_boundary() || parsed.category == store::Op::kGap;
+      const std::size_t index = writers.add(commit, labels);
+      if (has_effect) writers.earliest_ = index;
       for (const auto& request : parsed.requests) {
+        const bool is_write = request.op == store::Op::kWrite || request.op == store::Op::kCreate;
+        if (is_write) writers.written_.insert(request.path);
+        // Two hidden values look equal.
+        if (!has_effect && !(is_write && store::is_incomplete_value(request.new_value))) continue;
         writers.last_change_.try_emplace(request.path, index);
         if (request.op == store::Op::kRm) writers.last_removal_.try_emplace(request.path, index);
       }
+      if (!has_effect) return true;
       if ((parsed.complete && !commit.is_boundary()) || commit.enclosing_range) return true;
       diff_result = for_each_change(repository, commit, path, [&](const auto& change) {
         writers.last_change_.try_emplace(change.path, index);
@@ -61,6 +71,11 @@ class LaterWriters {
     if (!result || !diff_result)
       return tl::make_unexpected(result ? diff_result.error() : result.error());
     return writers;
+  }
+
+  /// Returns true unless the history shows that no client wrote to the node, even the same value.
+  [[nodiscard]] bool may_have_written(const std::string& path) const {
+    return has_unlisted_writes_ || written_.contains(path);
   }
 
   /// Returns the reason not to overwrite the existing node `path`, or "" if that is allowed.
@@ -105,7 +120,7 @@ class LaterWriters {
     if (writers_[index].has_expired)
       return fmt::format("the node was {} later, in history that is missing", verb);
     const std::string author = author_name(writers_[index]);
-    if (author == author_name(writers_.back())) return {};
+    if (author == author_name(writers_[earliest_.value_or(index)])) return {};
     return fmt::format("{} {} the node later, in #{}", author, verb, writers_[index].seq);
   }
 
@@ -120,6 +135,10 @@ class LaterWriters {
   }
 
   std::vector<Writer> writers_;  ///< newest first
+  /// The index in `writers_` of the earliest change that a restore can undo.
+  std::optional<std::size_t> earliest_;
+  std::set<std::string> written_;
+  bool has_unlisted_writes_ = false;
   /// Started-By trailers, keyed by the first sequence number of the connection.
   std::map<Seq, std::string> started_by_;
   /// For each path, the index in `writers_` of its latest change.
