@@ -2,6 +2,8 @@ vxs_library(vxs_protocol
   SOURCES
     arguments.cc
     control_arguments.cc
+    credential_forms.cc
+    credential_words.cc
     credentials.cc
     error.cc
     escape.cc

@@ -3,86 +3,37 @@
 #include <algorithm>
 #include <array>
 #include <cstddef>
+#include <utility>
 #include <vector>
+
+#include "protocol/credential_forms.hh"
+#include "protocol/credential_text.hh"
+#include "protocol/credential_words.hh"
+#include "protocol/escape.hh"
 
 namespace vxs::protocol {
 namespace credentials {
 namespace {
 
-constexpr std::size_t kNone = std::string_view::npos;
-
-/// A name that contains one of these words denotes a credential: "target_password", "chappassword".
-constexpr std::array<std::string_view, 7> kNameParts{
-    "password", "passwd", "passphrase", "secret", "apikey", "accesskey", "authkey"};
-/// These words denote a credential only at the end of a name: "key" and "auth_key" match, but
-/// "monkey" and "keyring" do not.
-constexpr std::array<std::string_view, 7> kLastWords{"key",    "pass", "pwd",      "psk",
-                                                     "cookie", "sig",  "signature"};
 /// Disk formats and protocols, which are not user names: "aio:rbd:image@snapshot".
 constexpr std::array<std::string_view, 25> kDiskPrefixes{
     "aio", "raw",   "qcow",      "qcow2", "qed",  "vhd",      "vhdx", "vpc",     "vmdk",
     "vdi", "luks",  "parallels", "phy",   "file", "json",     "tap2", "tapdisk", "tap",
     "rbd", "iscsi", "nbd",       "enbd",  "drbd", "sheepdog", "unix"};
 
-/// The bytes [begin, end) of a credential.
-struct Span {
-  std::size_t begin = 0, end = 0;
-};
-
-constexpr char lower(char c) noexcept {
-  return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-}
-constexpr bool is_digit(char c) noexcept { return c >= '0' && c <= '9'; }
-constexpr bool is_hex_digit(char c) noexcept {
-  return is_digit(c) || (lower(c) >= 'a' && lower(c) <= 'f');
-}
-constexpr bool is_quote(char c) noexcept { return c == '"' || c == '\''; }
-constexpr bool is_name_char(char c) noexcept {
-  return (lower(c) >= 'a' && lower(c) <= 'z') || is_digit(c) || c == '_' || c == '-' || c == '.';
-}
-constexpr bool is_one_of(char c, std::string_view set) noexcept { return set.find(c) != kNone; }
-
-bool is_credential_name(std::string_view original_name) {
-  std::string name(original_name);
-  std::ranges::transform(name, name.begin(), lower);
-  if (name.ends_with("file")) return false;  // "secretfile" is a path
-  const std::string_view last = std::string_view(name).substr(name.find_last_of("_-.") + 1);
-  return name.ends_with("token") || std::ranges::find(kLastWords, last) != kLastWords.end() ||
-         std::ranges::any_of(kNameParts, [&](auto part) { return name.find(part) != kNone; });
-}
-
-/// Searches forwards and caches the result, so that searches from ascending positions read the text
-/// only once.
-class ForwardSearch {
- public:
-  explicit ForwardSearch(std::size_t size) : size_(size) {}
-  /// Returns the first index from `position` that matches, or the size of the text. Every call must
-  /// pass the same predicate.
-  std::size_t from(std::size_t position, const auto& matches) {
-    if (!found_ || *found_ < position) {
-      while (position < size_ && !matches(position)) ++position;
-      found_ = position;
-    }
-    return *found_;
-  }
-
- private:
-  std::size_t size_;
-  std::optional<std::size_t> found_;
-};
-
-class Scanner {
+/// Finds the credentials in a disk target, or in text that quotes one.
+class DiskScanner : private Text {
  public:
   /// `is_truncated`: the text is only the beginning of a value.
-  Scanner(std::string_view text, bool is_truncated) : text_(text), is_truncated_(is_truncated) {}
+  DiskScanner(std::string_view text, bool is_truncated) : Text(text), is_truncated_(is_truncated) {}
 
   /// Returns the credentials, sorted by start offset. They may overlap, because the two passes are
   /// independent: a parsing mistake in one pass must not hide a credential from the other.
   std::vector<Span> scan() {
     find_named_values();
-    const auto named = static_cast<std::ptrdiff_t>(spans_.size());
+    const std::size_t named = spans_.size();
     if (is_truncated_ || text_.find('@') != kNone) find_user_info();
-    std::ranges::inplace_merge(spans_, spans_.begin() + named, {}, &Span::begin);
+    merge_spans(spans_, named);
     return std::move(spans_);
   }
 
@@ -104,21 +55,6 @@ class Scanner {
     }
   }
 
-  [[nodiscard]] char at(std::size_t i) const noexcept { return i < text_.size() ? text_[i] : '\0'; }
-  [[nodiscard]] char before(std::size_t i) const noexcept { return i == 0 ? ' ' : text_[i - 1]; }
-  [[nodiscard]] std::size_t skip(std::size_t i, std::string_view set) const noexcept {
-    return std::min(text_.find_first_not_of(set, i), text_.size());
-  }
-  [[nodiscard]] std::size_t end_of_name(std::size_t i) const noexcept {
-    while (is_name_char(at(i))) ++i;
-    return i;
-  }
-  /// True if "name=" starts at `i`. Base64 padding does not count.
-  [[nodiscard]] bool is_option(std::size_t i) const noexcept {
-    const std::size_t end = end_of_name(i);
-    return end > i && at(end) == '=' && at(end + 1) != '=' && at(end + 1) != '@';
-  }
-
   /// True for the "on" of QEMU's "-vnc :0,password=on,to=99".
   [[nodiscard]] bool is_switch(std::size_t i) const noexcept {
     const std::size_t end = end_of_name(i);
@@ -133,58 +69,23 @@ class Scanner {
     has_secret_object_ |= name == "secret";
     const auto is_credential = [&] {
       // In escaped text, the first letter may belong to "\n" or "\t".
-      return is_credential_name(name) || (has_secret_object_ && name == "data") ||
-             (before(begin) == '\\' && is_credential_name(name.substr(1)));
+      return denotes_credential(name, NameUse::kDiskOption) ||
+             (has_secret_object_ && name == "data") ||
+             (before(begin) == '\\' && denotes_credential(name.substr(1), NameUse::kDiskOption));
     };
     if (at(end) == '=') {
       if (!is_credential() || is_switch(end + 1)) return std::nullopt;
-      return Span{end + 1, end_of_option(before(begin), name, end + 1)};
+      // A Ceph key is base64, so a colon ends it. For other names, the colon before the name may
+      // instead belong to libxl's format prefix, so it does not identify the syntax.
+      const bool is_ceph_key = before(begin) == ':' && name == "key";
+      const std::string_view terminators = is_ceph_key ? ": \"" : terminators_after(before(begin));
+      return Span{end + 1, end_of_option(end + 1, terminators, false)};
     }
     const std::size_t quote = skip(end, "\\");
     if (!is_quote(at(quote))) return std::nullopt;
     const std::size_t colon = skip(quote + 1, " \t\n");
     if (at(colon) != ':' || !is_credential()) return std::nullopt;
     return quoted(skip(colon + 1, " \t\n"));
-  }
-
-  /// Returns the contents of the string that opens at `i`, if one does. JSON that is nested in
-  /// JSON has backslashes before its quotes, so the closing quote must have as many as the opening
-  /// one. An unterminated string extends to the end of the text.
-  [[nodiscard]] std::optional<Span> quoted(std::size_t i) const noexcept {
-    const std::size_t open = skip(i, "\\");
-    if (!is_quote(at(open))) return std::nullopt;
-    for (std::size_t run = open + 1; run < text_.size();) {
-      const std::size_t next = skip(run, "\\");
-      if (at(next) == at(open) && next - run == open - i) return Span{open + 1, run};
-      run = next + 1;
-    }
-    return Span{open + 1, text_.size()};
-  }
-
-  /// Returns the end of the option value that begins at `i`. The separator before the option's name
-  /// identifies the syntax, and therefore the characters that the value cannot contain.
-  [[nodiscard]] std::size_t end_of_option(char separator, std::string_view name,
-                                          std::size_t i) const noexcept {
-    std::string_view terminators;
-    if (separator == ',') terminators = ",";
-    if (separator == ';') terminators = ";";
-    if (separator == '?' || separator == '&') terminators = "&";
-    // A Ceph key is base64, so a colon ends it. For other names, the colon before the name may
-    // instead belong to libxl's format prefix, so it does not identify the syntax.
-    if (separator == ':' && name == "key") terminators = ": \"";
-    if (const auto string = quoted(i)) i = skip(string->end, "\\") + 1;
-    for (; i < text_.size(); ++i) {
-      const char c = text_[i];
-      if (c == '\\') {
-        i = skip(i, "\\");  // skip all backslashes, because escaping doubles them
-      } else if (c == ',' && at(i + 1) == ',') {
-        ++i;  // QEMU's escape for a comma
-      } else if (terminators.empty() ? is_one_of(c, ":,;& ") && is_option(i + 1)
-                                     : is_one_of(c, terminators)) {
-        return i;
-      }
-    }
-    return text_.size();
   }
 
   /// Treats every ':' and '%' before an '@' as the start of a password, unless the preceding syntax
@@ -222,19 +123,6 @@ class Scanner {
       if (span->end > span->begin) spans_.push_back(*span);
       i = span->end;
     }
-  }
-
-  [[nodiscard]] std::string_view name_before(std::size_t end) const noexcept {
-    std::size_t begin = end;
-    while (is_name_char(before(begin))) --begin;
-    return text_.substr(begin, end - begin);
-  }
-
-  [[nodiscard]] bool follows_http(std::size_t slashes) const {
-    if (before(slashes) != ':') return false;
-    std::string scheme(name_before(slashes - 1));
-    std::ranges::transform(scheme, scheme.begin(), lower);
-    return scheme.ends_with("http") || scheme.ends_with("https");
   }
 
   /// Returns the user info of the HTTP authority that begins at `begin`. "host:8080/a@b" counts,
@@ -301,7 +189,6 @@ class Scanner {
     return Span{begin, is_truncated_ && i == text_.size() ? i : end};
   }
 
-  std::string_view text_;
   bool is_truncated_;
   bool has_secret_object_ = false;
   ForwardSearch at_signs_{text_.size()};
@@ -310,34 +197,54 @@ class Scanner {
   std::vector<Span> spans_;
 };
 
-void append_masked(std::string& out, std::string_view text, const std::vector<Span>& spans) {
+std::string masked(std::string_view text, CredentialForms forms, bool is_truncated) {
+  std::vector<Span> spans;
+  if (forms.disk) spans = DiskScanner(text, is_truncated).scan();
+  if (forms.general) find_general_credentials(text, is_truncated, spans);
+  std::string out;
   std::size_t done = 0;
   for (const Span& span : spans) {
+    // Truncation may have cut a mask.
+    if (is_truncated && kMask.starts_with(text.substr(span.begin))) break;
     if (span.begin >= done) out.append(text.substr(done, span.begin - done)).append(kMask);
     done = std::max(done, span.end);
   }
-  out.append(text.substr(done));
+  return out.append(text.substr(done));
 }
+
+/// Every form has one of these characters. A JSON Web Token has a 'J'.
+constexpr std::array<bool, 256> kMarks = [] {
+  std::array<bool, 256> marks{};
+  for (const char c : std::string_view("=:@<$#\"' \t\r\n\0J", 14))
+    marks[static_cast<unsigned char>(c)] = true;
+  return marks;
+}();
 
 }  // namespace
 }  // namespace credentials
 
 bool may_contain_credentials(std::string_view value) noexcept {
-  const auto has = [value](char c) { return value.find(c) != std::string_view::npos; };
-  return has('=') || has('@') || (has(':') && (has('"') || has('\'')));
+  return std::ranges::any_of(
+      value, [](char c) { return credentials::kMarks[static_cast<unsigned char>(c)]; });
 }
 
-std::optional<std::string> mask_credentials(std::string_view value) {
+std::optional<std::string> mask_credentials(std::string_view value, CredentialForms forms) {
   if (!may_contain_credentials(value)) return std::nullopt;
-  const auto spans = credentials::Scanner(value, false).scan();
-  if (spans.empty()) return std::nullopt;
-  std::string masked;
-  credentials::append_masked(masked, value, spans);
+  std::string masked = credentials::masked(value, forms, false);
   if (masked == value) return std::nullopt;
-  return masked;
+  if (!forms.general) return masked;
+  // A mask can change how the text around it is parsed. A later scan of the history must find
+  // nothing more to mask.
+  constexpr int kMaxPasses = 3;
+  for (int i = 0; i < kMaxPasses; ++i) {
+    std::string again = credentials::masked(masked, forms, false);
+    if (again == masked) return masked;
+    masked = std::move(again);
+  }
+  return std::string(kMask);
 }
 
-std::string mask_displayed_credentials(std::string_view line) {
+std::string mask_displayed_credentials(std::string_view line, CredentialForms forms) {
   constexpr std::string_view kTruncated = "…";
   constexpr std::string_view kArrow = "→";
   std::string out;
@@ -351,7 +258,12 @@ std::string mask_displayed_credentials(std::string_view line) {
     std::string_view text = line.substr(0, end);
     // The closing quote of a displayed value is not part of a credential.
     if (text.ends_with('"')) text.remove_suffix(1);
-    credentials::append_masked(out, text, credentials::Scanner(text, mark == kTruncated).scan());
+    // The general forms depend on line breaks and on the start of the value.
+    const auto value =
+        forms.general && text.starts_with('"') ? unescape(text.substr(1)) : std::nullopt;
+    const std::string masked =
+        credentials::masked(value ? *value : text, forms, mark == kTruncated);
+    out += value ? '"' + escaped(masked) : masked;
     out.append(line.substr(text.size(), end - text.size())).append(mark);
     line.remove_prefix(end + mark.size());
   }

@@ -6,11 +6,13 @@
 
 namespace vxs::config {
 
-std::vector<std::string> Config::redaction_rules() const {
+std::vector<std::string> Config::redaction_rules(bool xen_present) const {
   std::vector<std::string> globs = redact;
   if (redact_secrets) {
     globs.insert(globs.end(), kSecretPatterns.begin(), kSecretPatterns.end());
     globs.emplace_back(protocol::kCredentialsRule);
+    // Any value that the history lacks would be empty after the next boot.
+    if (!restores_from_history(xen_present)) globs.emplace_back(protocol::kAllCredentialsRule);
   }
   return globs;
 }

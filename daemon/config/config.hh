@@ -155,7 +155,12 @@ struct Config {
   std::vector<std::string> warnings;
 
   /// Returns all redaction rules: `redact`, plus the built-in ones if `redact_secrets` is set.
-  [[nodiscard]] std::vector<std::string> redaction_rules() const;
+  /// A store that is restored from its history gets fewer built-in rules.
+  [[nodiscard]] std::vector<std::string> redaction_rules(bool xen_present = true) const;
+  /// Returns true if a reboot relies on the history to preserve the store's values.
+  [[nodiscard]] bool restores_from_history(bool xen_present) const noexcept {
+    return restore_on_reboot(xen_present) && !ha_store && history_storage == HistoryStorage::kDisk;
+  }
   /// Returns the directory for our own files that last until a reboot (runtime_directory.hh).
   [[nodiscard]] std::string runtime_dir() const;
   /// Returns the path of the bare Git repository.

@@ -48,6 +48,7 @@ void add_process_status(const StatusSources& sources, client::Status& status) {
     status.supervisor = SupervisorState::kNone;
   }
   status.ha_store = sources.lease != nullptr;
+  if (config.restores_from_history(sources.rings != nullptr)) status.restores_from_history = true;
   if (const auto us = sources.lease != nullptr ? sources.lease->remaining_us() : -1; us >= 0) {
     status.lease_remaining_ms = us / 1000;
   }

@@ -59,7 +59,8 @@ HistoryFeed::HistoryFeed(Dependencies deps, std::optional<history::HistoryStartI
           .journal = journal_,
           .tree = server_.head().tree(),
           .take_snapshot = snapshot_source(server_, std::move(initial)),
-          .on_durable = on_durable},
+          .on_durable = on_durable,
+          .has_xen = server_.lifecycle().has_xen()},
       *start);
   ending_ = {process(), journal_, config_.ha_store ? kHaEndingTimeout : kEndingTimeout};
   if (deps.sharing_socket)

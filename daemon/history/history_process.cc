@@ -420,7 +420,7 @@ void HistoryProcess::advance_snapshot() {
 }
 
 void HistoryProcess::update_redaction_rules() {
-  std::vector<std::string> rules = deps_.config.redaction_rules();
+  std::vector<std::string> rules = deps_.config.redaction_rules(deps_.has_xen);
   for (const std::string& rule : shared_rules_) {
     if (std::ranges::find(rules, rule) == rules.end()) rules.push_back(rule);
   }

@@ -80,6 +80,7 @@ class HistoryProcess {
     Clock::duration hang_timeout = std::chrono::seconds(60);
     /// The clock for restarts, hangs and the lag. stop() sleeps, so its timeout is in real time.
     std::function<Clock::time_point()> now = [] { return Clock::now(); };
+    bool has_xen = true;  ///< Selects the built-in redaction rules.
   };
 
   enum class State : std::uint8_t {

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "protocol/path_glob.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 
 namespace vxs::xen {
@@ -79,6 +80,19 @@ bool differs_between_starts(std::string_view path) noexcept {
 bool holds_domid(std::string_view path) noexcept {
   return path.ends_with("/backend-id") || path.ends_with("/frontend-id") ||
          path.ends_with("domid") || protocol::path_glob_matches("/local/domain/*/target", path);
+}
+
+bool is_provisioning_node(std::string_view path) noexcept {
+  static constexpr auto kSubtrees = std::to_array<std::string_view>({
+      "vm-data",               // XAPI's xenstore-data: Xen Orchestra, CloudStack, OpenStack
+      "data/host",             // requests to OpenStack's guest agent
+      "control/batcmd",        // scripts for XenServer's Windows agent, and their output
+      "control/oracle-vmapi",  // the messages of Oracle VM's guest agent
+  });
+  return consume_domain_path(path) && std::ranges::any_of(kSubtrees, [path](auto subtree) {
+           return path.starts_with(subtree) &&
+                  (path.size() == subtree.size() || path[subtree.size()] == '/');
+         });
 }
 
 bool may_hold_disk_target(std::string_view path) noexcept {

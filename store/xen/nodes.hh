@@ -19,6 +19,9 @@ namespace vxs::xen {
 /// Returns true if the node's value is a domid.
 [[nodiscard]] bool holds_domid(std::string_view path) noexcept;
 
+/// Returns true if a toolstack passes configuration, files or scripts to a guest in this node.
+[[nodiscard]] bool is_provisioning_node(std::string_view path) noexcept;
+
 /// Returns true if the node may hold the target of a disk, or a copy of one.
 [[nodiscard]] bool may_hold_disk_target(std::string_view path) noexcept;
 

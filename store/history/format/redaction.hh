@@ -15,9 +15,9 @@ namespace vxs::store {
 class Redaction {
  public:
   Redaction() = default;
-  /// Each rule is a path glob (protocol/path_glob.hh), which hides whole values, or
-  /// protocol::kCredentialsRule, which hides the values of nodes that are named as credentials
-  /// (credential_names.hh) and masks parts of other values. Other rules are ignored.
+  /// Each rule is a path glob (protocol/path_glob.hh), which hides whole values, or one of
+  /// the rules in protocol/credentials.hh, which hide the values of some nodes
+  /// (credential_names.hh) and mask parts of other values. Other rules are ignored.
   explicit Redaction(std::vector<std::string> rules);
 
   /// Returns true if the whole value must be kept out of the history. Empty values reveal nothing
@@ -26,6 +26,12 @@ class Redaction {
 
   /// True if credentials in the values of this node are masked.
   [[nodiscard]] bool masks(std::string_view path) const noexcept;
+  /// Returns the forms of credentials that are masked in the values of this node.
+  [[nodiscard]] protocol::CredentialForms forms(std::string_view path) const noexcept;
+  /// Returns the forms that are masked in at least one node.
+  [[nodiscard]] protocol::CredentialForms all_forms() const noexcept {
+    return {.disk = masks_credentials_, .general = masks_everywhere_};
+  }
   /// Returns the value with its credentials masked, or nullopt if it needs no masking.
   [[nodiscard]] std::optional<std::string> mask(std::string_view path,
                                                 std::string_view value) const;
@@ -36,6 +42,7 @@ class Redaction {
  private:
   std::vector<std::string> globs_;
   bool masks_credentials_ = false;
+  bool masks_everywhere_ = false;
 };
 
 }  // namespace vxs::store

@@ -44,7 +44,8 @@ std::string format_step_value(const TransactionStep& step, const Redaction& reda
   const auto masked = redaction.mask(step.path, step.data);
   std::string text = format_value(masked ? *masked : step.data);
   // No tree need hold this value, so a later redaction must be able to judge it by its text alone.
-  if (!masked && text.ends_with(kEllipsis) && protocol::mask_credentials(step.data)) {
+  if (!masked && text.ends_with(kEllipsis) &&
+      protocol::mask_credentials(step.data, protocol::kAllForms)) {
     return format_data_size(step.data.size());
   }
   return text;

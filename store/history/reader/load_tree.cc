@@ -88,7 +88,12 @@ class TreeLoader {
     // If credentials were masked, the rest of the value must match. Otherwise the older value
     // could, for example, refer to a different disk.
     const bool is_masked = value && *value != kRedacted && !value->starts_with(kOmitted);
-    if (is_masked && protocol::mask_credentials(older->value()) != *value) return {};
+    const auto matches = [&](protocol::CredentialForms forms) {
+      return protocol::mask_credentials(older->value(), forms) == *value;
+    };
+    if (is_masked && !matches(protocol::kDiskForms) && !matches(protocol::kGeneralForms) &&
+        !matches(protocol::kAllForms))
+      return {};
     return std::string(older->value());
   }
 

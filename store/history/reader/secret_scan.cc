@@ -147,8 +147,7 @@ class PackSecretScan {
     if (may_be_overwritten && !is_truncated) listed_values_.emplace(value);
     if (is_blank_value(value) || !redaction_.masks(request.path)) return true;
     // A hash does not show whether the value was masked first.
-    if (value.starts_with(kOmitted) ||
-        (!is_truncated && protocol::mask_displayed_credentials(value) != value)) {
+    if (value.starts_with(kOmitted) || (!is_truncated && shows_credential(request.path, value))) {
       note(Exposure::kPossible);
     }
     if (!is_truncated && !protocol::may_contain_credentials(value)) return true;
@@ -156,15 +155,17 @@ class PackSecretScan {
     return false;
   }
 
-  /// A step has its full path, and only a complete value can contain a credential.
+  /// A step has its full path. Its value is truncated only if it has no credential in the form of a
+  /// disk target, but older releases recognised no other form.
   void scan_steps(const DetailTrailers& details) {
     for (const std::string_view line : details.step_lines) {
       const StepTrailer step = StepTrailer::parse(line);
       if (!step.has_node_value() || is_blank_value(step.value)) continue;
       if (redaction_.hides(step.path, "any")) note(Exposure::kCertain);
-      if (!step.value.ends_with(kEllipsis) && shows_credential(step.path, step.value)) {
-        note(Exposure::kPossible);
-      }
+      const bool has_credential = step.value.ends_with(kEllipsis)
+                                      ? starts_with_general_credential(step.value)
+                                      : shows_credential(step.path, step.value);
+      if (has_credential) note(Exposure::kPossible);
     }
   }
 
@@ -185,7 +186,18 @@ class PackSecretScan {
   }
 
   [[nodiscard]] bool shows_credential(std::string_view path, std::string_view text) const {
-    return redaction_.masks(path) && protocol::mask_displayed_credentials(text) != text;
+    return protocol::may_contain_credentials(text) &&
+           protocol::mask_displayed_credentials(text, redaction_.forms(path)) != text;
+  }
+
+  /// Returns true if the visible part of a truncated value has an unmasked credential.
+  [[nodiscard]] bool starts_with_general_credential(std::string_view text) const {
+    const std::string_view visible = text.substr(0, text.size() - kEllipsis.size());
+    const auto shows = [](std::string_view displayed) {
+      return protocol::mask_displayed_credentials(displayed, protocol::kGeneralForms) != displayed;
+    };
+    // Read as complete, it may end in a part of a mask. Read as truncated, any URL may have a user.
+    return redaction_.all_forms().general && shows(visible) && shows(text);
   }
 
   /// An epoch's first commit can quote an overwritten value that is in none of the epoch's trees.
@@ -221,7 +233,7 @@ class PackSecretScan {
       if (text.ends_with('\n')) text.pop_back();
       if (is_blank_value(text)) continue;
       if ((has_unlisted_requests_ && !listed_values_.contains(format_value(text))) ||
-          (may_hide_credentials_ && protocol::mask_credentials(text))) {
+          (may_hide_credentials_ && protocol::mask_credentials(text, redaction_.all_forms()))) {
         suspects.insert(id);
       }
     }

@@ -22,7 +22,13 @@ void ChangeFormatter::cache_formatted_value(const StoredValue& stored, std::stri
     recent_values_.clear();
   }
   const auto [it, is_new] = recent_values_.try_emplace(stored.id);
-  if (is_new) it->second = format_value(value);
+  if (!is_new) return;
+  // Equal values share a blob, so the text must be right for any path and any later rule.
+  if (protocol::mask_credentials(value, protocol::kAllForms)) {
+    recent_values_.erase(it);
+  } else {
+    it->second = format_value(value);
+  }
 }
 
 const std::string* ChangeFormatter::find_cached(const ObjectId& id) const {
@@ -36,13 +42,7 @@ Result<std::string> ChangeFormatter::format_stored_value(ShadowTree& tree, std::
                                                          const StoredValue& stored) {
   if (stored.id.is_null()) return format_value({});
   const bool is_escaped = stored.mode == EntryMode::kEscaped;
-  if (const std::string* found = is_escaped ? nullptr : find_cached(stored.id)) {
-    // Cached text is not masked, and masking needs the complete value.
-    const std::string& cached = *found;
-    const bool is_plain =
-        !cached.ends_with(kEllipsis) && !protocol::may_contain_credentials(cached);
-    if (is_plain || !redaction_.masks(path)) return cached;
-  }
+  if (const std::string* cached = is_escaped ? nullptr : find_cached(stored.id)) return *cached;
   std::string text;
   VXS_TRY(tree.read_value(stored.id, text));
   if (text.ends_with('\n')) text.pop_back();
@@ -78,8 +78,11 @@ Result<std::vector<FormattedChange>> ChangeFormatter::apply_all(ShadowTree& tree
       entry.value = kRedacted;
       continue;
     }
-    const auto masked = redaction_.mask(change.path, change.value);
-    if (!masked) cache_formatted_value(applied.new_value, change.value);
+    // The tree stores a value literally only if it needs no masking.
+    const bool is_literal =
+        !applied.new_value.id.is_null() && applied.new_value.mode == EntryMode::kFile;
+    const auto masked = is_literal ? std::nullopt : redaction_.mask(change.path, change.value);
+    if (is_literal) cache_formatted_value(applied.new_value, change.value);
     if (change.kind == ChangeKind::kWrite) {
       auto old_value = VXS_TRY(format_stored_value(tree, change.path, applied.old_value));
       // An empty value is never hidden, but the value that it replaces must be.

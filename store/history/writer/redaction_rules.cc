@@ -23,7 +23,8 @@ void RedactionRules::configure(std::vector<std::string> rules) {
 Result<void> RedactionRules::add(std::span<const std::string> rules) {
   std::string text = added_;
   for (const std::string& rule : rules) {
-    if (rule != protocol::kCredentialsRule && !protocol::is_path_glob(rule)) {
+    if (rule != protocol::kCredentialsRule && rule != protocol::kAllCredentialsRule &&
+        !protocol::is_path_glob(rule)) {
       return rejected("invalid path pattern '" + rule +
                       "': expected an absolute path, in which * matches within a component and ** "
                       "matches any number of components");

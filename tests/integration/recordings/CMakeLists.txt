@@ -32,3 +32,7 @@ vxs_add_test(recordings_hints
 vxs_add_test(recordings_causes
   PYTHON causes_test.py
   RUNS vxenstored vxs simulated_host)
+
+vxs_add_test(recordings_redaction
+  PYTHON redaction_test.py
+  RUNS vxs)

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include <cctype>
+#include <ctime>
 #include <string>
 #include <utility>
 #include <vector>
@@ -239,6 +240,146 @@ TEST(Credentials, OrdinaryValuesAreUnchanged) {
                             R"({"keys":"a","user":"password"})"}) {
     EXPECT_EQ(mask_credentials(value), std::nullopt) << value;
     EXPECT_EQ(mask_displayed_credentials(value), value);
+  }
+}
+
+const std::vector<std::string> kGeneralValues{
+    // Command lines.
+    "root=/dev/xvda rootpw=`Z1Z` quiet",
+    " template=domP name=r-4-VM vmpassword=`Z,Z` eth0ip=192.0.2.5",
+    "%template=domP%vmpassword=`ZZ%eth0ip=a`",
+    "ro inst.vncpassword=`ZZ` systemd.set_credential=`a:ZZ` quiet",
+    "ks=http://`u:ZZ`@host/ks.cfg netroot=iscsi://u:`ZZ`@host",
+    "a=1 password=\"`Z Z`\" quiet",
+    "password=`Z Z`",
+    "agent --api-key `ZZ` --verbose",
+    "agent --token=`ZZ` -password '`Z Z`' a",
+    R"(["agent", "--password", "`Z Z`", "--verbose"])",
+    std::string("agent\0--secret\0`Z Z`\0-v", 23),
+    "net /user:a /password:`ZZ`",
+    "rootpw --plaintext `ZZ11ZZ`\nreboot",
+    "machine h login u password `ZZ11ZZ`",
+    "curl -H 'Authorization: `Basic ZZ'`",
+    "The password is `ZZ11ZZ`",
+    "Bearer `ZZ11ZZ`",
+    // Lists and files.
+    "Server=h; User Id=u; Password=`Z Z`; Database=d",
+    "AccountName=a;AccountKey=`ZZ==`;EndpointSuffix=b",
+    "[db]\nuser = u\npassword = `Z Z`\nhost = h",
+    "USER=u\nDB_PASS=`Z Z`\r\nHOST=h",
+    "export ADMIN_TOKEN='`Z Z`'",
+    "user[password]=`ZZ`",
+    "'password' => '`ZZ`', 'a' => 1",
+    "user: u\npassword: `Z Z`\nhost: h",
+    "user:u,password:`ZZ`,host:h",
+    "user: u password: `ZZ` host: h",
+    "The API key: `ZZ`",
+    "password: '`Z''Z`'",
+    "a:\n  secret: `|\n    ZZ\n    ZZ`\n  b: c",
+    "chpasswd:\n  `list:\n  - root:ZZ`\nb: c",
+    "#cloud-config\n`runcmd: [ZZ]`",
+    "io.systemd.credential:`a=Z Z,b=Z`",
+    "io.systemd.credential.binary:`a=ZZ==`",
+    // JSON.
+    R"({"email":"a@example.org","password":"`Z\"Z`","url":"http://h:80"})",
+    R"({"a":{"adminPass" : `12345`,"b":2}})",
+    R"({"credentials":`{"a":"Z}","b":["Z"]}`,"c":1})",
+    R"({"a":"{\"rootpw\":\"`ZZ`\",\"b\":1}"})",
+    R"({"a":"b: c\npassword: `ZZ"}`)",
+    R"({"name":"password","value":"`ZZ`"})",
+    R"({"url":"smb:\/\/u:`ZZ`@h"})",
+    // XML.
+    "<a><password>`Z Z`</password><b>c</b></a>",
+    "<x:AdminPassword a=\"b\">`<Value>ZZ</Value>`</x:AdminPassword><b/>",
+    "<graphics type='vnc' passwd='`ZZ`'/>",
+    R"(<Property oe:key="root-password" oe:value="`ZZ`"/>)",
+    "<name>password</name><value>`ZZ`</value>",
+    // URLs, and credentials without a name.
+    "postgres://u:`Z/Z@Z`@h:5432/d",
+    "smtp://u@example.org:`ZZ`@h",
+    "https://`ZZ`@h/a.git",
+    "https://h/a?session_id=`OpaqueRef:ZZ`&b=1&sig=`ZZ`",
+    "a: -----BEGIN OPENSSH PRIVATE KEY-----`\nZZ\n`-----END OPENSSH PRIVATE KEY-----\n",
+    "-----BEGIN PGP PRIVATE KEY BLOCK-----`\nZZ`",
+    "root:$6$`ZZZZZZZZ$ZZZZ/ZZZZ.ZZ`:19000:0",
+    "a `eyJZ.eyJZ.ZZ` b",
+};
+
+TEST(Credentials, MasksGeneralForms) {
+  for (const std::string& marked : kGeneralValues) {
+    const auto [plain, masked] = plain_and_masked(marked);
+    EXPECT_EQ(mask_credentials(plain, kGeneralForms).value_or(plain), masked);
+    EXPECT_EQ(mask_credentials(plain, kAllForms).value_or(plain).find('Z'), std::string::npos);
+    const std::string displayed = '"' + escaped(plain) + '"';
+    EXPECT_EQ(mask_displayed_credentials(displayed, kGeneralForms), '"' + escaped(masked) + '"');
+  }
+}
+
+TEST(Credentials, GeneralFormsLeaveOrdinaryValuesUnchanged) {
+  for (const char* value : {
+           "colour=blue,key=F5",
+           R"({"key":"F5","sort_key":"name","publicKey":"a"})",
+           "user:name@host",
+           "Jan 5 12:00@home",
+           "root=UUID=1234 ro console=hvc0 vconsole.keymap=de pci=passthrough",
+           R"({"url":"http://h:8080","mail":"a@example.org"})",
+           "http://h:8080/a@b, or mail a@example.org",
+           "ssh://git@h:22/a",
+           "secrets.example.org:8200",
+           "secret-server:/export",
+           "iqn.2001-04.com.example:secret:disk1",
+           R"({"password":null,"has_token":true,"secret":"","credentials":{}})",
+           "password_length=12 token_ttl=60 password-file=/a PasswordAuthentication=no",
+           "agent --password-stdin a --no-password b --password --verbose",
+           "cannot open /etc/passwd: No such file or directory",
+           "cannot read the secret: Permission denied",
+           "the password has expired",
+           "secret 8d3f2a10-0000-4000-8000-000000000001 not found",
+           "<secret type='ceph' uuid='1'/><b>c</b>",
+           "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIPw= a@h",
+           R"({"digest":"AAAAC3NzaC1lZDI1NTE5AAAAIPw=","a":"b"})",
+           "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----",
+           "echo $1$2 costs $5",
+       }) {
+    EXPECT_EQ(mask_credentials(value, kGeneralForms), std::nullopt) << value;
+  }
+}
+
+// `vxs redact` verifies its result by scanning the masked values again.
+TEST(Credentials, MaskedValuesNeedNoFurtherMasking) {
+  for (const std::string& first : kGeneralValues) {
+    const std::string head = plain_and_masked(first).first;
+    for (std::size_t size = 0; size <= head.size(); ++size) {
+      const std::string tail = plain_and_masked(kGeneralValues[size % kGeneralValues.size()]).first;
+      for (const std::string& value : {head.substr(0, size), head.substr(0, size) + tail}) {
+        for (const CredentialForms forms : {kGeneralForms, kAllForms}) {
+          const std::string masked = mask_credentials(value, forms).value_or(value);
+          EXPECT_EQ(mask_credentials(masked, forms), std::nullopt) << value;
+        }
+      }
+    }
+  }
+}
+
+// The limit is far above linear growth (16), and far below quadratic growth (256).
+TEST(Credentials, GeneralFormsTakeLinearTime) {
+  const auto cpu_time = [](const std::string& unit, std::size_t size) {
+    std::string text = "a=1 ";
+    while (text.size() < size) text += unit;
+    const std::clock_t start = std::clock();
+    EXPECT_NE(mask_credentials(text + " pw=Z", kAllForms), std::nullopt) << unit;
+    return std::clock() - start;
+  };
+  for (const std::string unit :
+       {"a",           " ",      "\\",      "\"",           "- ",       "aa]",     "aa ",
+        "aa:",         "aa=",    "aA",      "pw=",          "pw=1 ",    "pw:",     "pw: 1 ",
+        " pw: a a",    "pw:\n ", "pw a",    "--pw ",        "--pw \"-", "--pw\",", "<pw>",
+        "<pw ",        "<pw></", "<a:pw/>", "\"pw\":[",     "\"pw\"",   "pw:''",   "pw:[\\",
+        "//",          "//a:",   "//a:b@",  "//a:@?a=",     "$6$",      "$",       "eyJ",
+        "PRIVATE KEY", "pw:a, ", "a+/",     "#cloud-config"}) {
+    constexpr std::size_t kSize = 4096;
+    constexpr std::clock_t kResolution = CLOCKS_PER_SEC / 100;
+    EXPECT_LT(cpu_time(unit, 16 * kSize), 64 * cpu_time(unit, kSize) + kResolution) << unit;
   }
 }
 

@@ -293,8 +293,11 @@ int run(Context& context, const RedactOptions& options) {
   }
   const auto location = context.source.location();
   if (!location) return report(context, location.error());
-  // Without a path, apply the rules of the default configuration.
-  std::vector<std::string> rules = config::Config().redaction_rules();
+  // Without a path, apply the built-in rules for this kind of store.
+  const auto& daemon = context.source.daemon();
+  config::Config defaults;
+  if (daemon && daemon->restores_from_history) defaults.on_reboot = config::OnReboot::kRestore;
+  std::vector<std::string> rules = defaults.redaction_rules();
   std::string subject = "passwords, clipboard contents or other known credentials";
   if (options.path) {
     const auto pattern = resolve_pattern(context, *options.path);
@@ -306,8 +309,12 @@ int run(Context& context, const RedactOptions& options) {
     return report(context, published.error());
   const auto deleted = Redactor(context, *location, options, std::move(rules)).run();
   if (!deleted) return report(context, deleted.error());
+  if (!options.path && defaults.restores_from_history(true)) {
+    context.out.write(
+        "This store is restored from its history at boot, so only nodes that are named as\n"
+        "credentials and disk targets count. For any other secret, specify its path.\n");
+  }
   if (options.dry_run) return kExitOk;
-  const auto& daemon = context.source.daemon();
   const std::string journal =
       journal_directory(context.common, *location, daemon ? &*daemon : nullptr);
   context.out.write(

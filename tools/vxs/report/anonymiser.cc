@@ -46,7 +46,9 @@ bool is_node_name_character(char c) {
 bool has_masked_credential(std::string_view text) {
   const std::size_t mask = text.find(store::kRedacted);
   return mask != std::string_view::npos &&
-         protocol::mask_credentials(std::string(text).replace(mask, store::kRedacted.size(), "x"));
+         protocol::mask_credentials(
+             std::string(text).replace(mask, store::kRedacted.size(), "secret12"),
+             protocol::kAllForms);
 }
 
 bool imitates_placeholder(std::string_view text) {
@@ -169,7 +171,8 @@ std::string Anonymiser::value(std::string_view node_path, std::string_view origi
                        std::ranges::any_of(kept_.subtrees, contains_node);
   // A truncated credential may be unrecognisable.
   if (is_kept && !is_prefix && !imitates_placeholder(original))
-    return extra(protocol::mask_credentials(original).value_or(std::string(original)));
+    return extra(
+        protocol::mask_credentials(original, protocol::kAllForms).value_or(std::string(original)));
   auto kept = public_value(row, original);
   return kept ? *std::move(kept) : withheld(original);
 }

@@ -99,6 +99,10 @@ vxs_add_test(unrecorded_start
   PYTHON unrecorded_start_test.py
   RUNS vxenstored vxs simulated_host)
 
+vxs_add_test(provisioning_secrets
+  PYTHON provisioning_secrets_test.py
+  RUNS vxenstored vxs simulated_host)
+
 vxs_add_test(clock_error
   PYTHON clock_error_test.py
   RUNS other_boot vxenstored vxs)

@@ -77,7 +77,7 @@ class RestoreTest : public testing::Test {
 };
 
 TEST_F(RestoreTest, RefusesEveryPathOfReusedDomid) {
-  const std::vector<std::string> paths{"/local/domain/5/vm-data/owner",
+  const std::vector<std::string> paths{"/local/domain/5/data/owner",
                                        "/local/domain/0/backend/vbd/5/768/params",
                                        "/local/domain/5/backend/vif/6/0/mac",
                                        "/local/domain/0/error/backend/vbd/5/768/error",
@@ -104,16 +104,16 @@ TEST_F(RestoreTest, RefusesEveryPathOfReusedDomid) {
 }
 
 TEST_F(RestoreTest, RefusesReusedDomidThatWasNeverIntroduced) {
-  put("/local/domain/5/vm-data/owner", "alice");
+  put("/local/domain/5/data/owner", "alice");
   const std::string revision = sync();
   remove("/local/domain/5");
-  put("/local/domain/5/vm-data/owner", "bob");
+  put("/local/domain/5/data/owner", "bob");
   sync();
-  expect_refused("/local/domain/5/vm-data/owner", revision, "the domid was reused");
+  expect_refused("/local/domain/5/data/owner", revision, "the domid was reused");
 }
 
 TEST_F(RestoreTest, RefusesReuseThatIsNotInHistoryYet) {
-  const std::string path = "/local/domain/5/vm-data/owner";
+  const std::string path = "/local/domain/5/data/owner";
   start_vm("alice");
   put(path, "alice");
   const std::string revision = sync();
@@ -127,12 +127,12 @@ TEST_F(RestoreTest, RefusesReuseThatIsNotInHistoryYet) {
 
 TEST_F(RestoreTest, RestoresRenamedVmWhoseDomainPathWasRecreated) {
   start_vm("alice");
-  put("/local/domain/5/vm-data/owner", "alice");
+  put("/local/domain/5/data/owner", "alice");
   const std::string revision = sync();
   remove("/local/domain/5");
   put("/local/domain/5/name", "renamed");
   sync();
-  expect_restored("/local/domain/5/vm-data/owner", revision, "alice");
+  expect_restored("/local/domain/5/data/owner", revision, "alice");
 }
 
 TEST_F(RestoreTest, IgnoresDeadPermissionEntries) {

@@ -117,7 +117,13 @@ TEST_F(File, RedactAcceptsOnlyPathPatterns) {
 TEST_F(File, RedactsKnownSecretsByDefault) {
   std::vector<std::string_view> defaults(kSecretPatterns.begin(), kSecretPatterns.end());
   defaults.push_back(protocol::kCredentialsRule);
-  EXPECT_THAT(parse_valid({}).redaction_rules(), ElementsAreArray(defaults));
+  EXPECT_THAT(parse_valid({}).redaction_rules(false), ElementsAreArray(defaults));
+  EXPECT_THAT(parse_valid({"--on-reboot", "restore"}).redaction_rules(true),
+              ElementsAreArray(defaults));
+  defaults.push_back(protocol::kAllCredentialsRule);
+  EXPECT_THAT(parse_valid({}).redaction_rules(true), ElementsAreArray(defaults));
+  EXPECT_THAT(parse_valid({"--on-reboot", "reset"}).redaction_rules(false),
+              ElementsAreArray(defaults));
   const Config extended =
       parse_valid({"--config", write_file("[history]\nredact = ['/keys/**']\n")});
   EXPECT_THAT(extended.redaction_rules(), Contains("/keys/**"));
