@@ -367,7 +367,8 @@ TEST_F(File, UncommentedExampleMatchesDefaults) {
   EXPECT_EQ(uncommented.journal_dir, defaults.journal_dir);
   EXPECT_EQ(uncommented.log_dir, defaults.log_dir);
   EXPECT_EQ(uncommented.history_enabled, defaults.history_enabled);
-  EXPECT_EQ(uncommented.redaction_rules(), defaults.redaction_rules());
+  EXPECT_EQ(uncommented.redact, defaults.redact);
+  EXPECT_EQ(uncommented.redact_secrets, defaults.redact_secrets);
   EXPECT_EQ(uncommented.keep_free, defaults.keep_free);
   EXPECT_EQ(uncommented.history_max_size, defaults.history_max_size);
   EXPECT_EQ(uncommented.guest_burst_bytes, defaults.guest_burst_bytes);
