@@ -114,10 +114,13 @@ vxs_library(vxs_history
     history/format/age_clock.cc
     history/format/change_description.cc
     history/format/commit_message.cc
+    history/format/complete_part.cc
     history/format/copy_record.cc
     history/format/credential_names.cc
     history/format/damage_report.cc
     history/format/domain_file.cc
+    history/format/epoch_links.cc
+    history/format/epoch_scan.cc
     history/format/epochs.cc
     history/format/expiry.cc
     history/format/git_path.cc
@@ -130,6 +133,7 @@ vxs_library(vxs_history
     history/format/newest_seq.cc
     history/format/pin_names.cc
     history/format/placeholders.cc
+    history/format/recorded_heads.cc
     history/format/redaction.cc
     history/format/refusal.cc
     history/format/repository_setup.cc
@@ -181,7 +185,6 @@ vxs_library(vxs_history_writer
     history/shadow/snapshot_builder.cc
     history/shadow/vm_names.cc
     history/retention/epoch_set.cc
-    history/retention/outdated_list.cc
     history/retention/pack_compactor.cc
     history/retention/retention.cc
     history/writer/change_formatter.cc

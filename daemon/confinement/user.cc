@@ -14,6 +14,7 @@
 #include <array>
 #include <cerrno>
 #include <cstdio>
+#include <filesystem>
 #include <memory>
 #include <optional>
 #include <string_view>
@@ -116,6 +117,19 @@ User User::current() {
 bool change_owner(const std::string& directory, const User& user) {
   return change_entry_owner(Descriptor(::open(directory.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC)),
                             user, false, 0);
+}
+
+bool has_entry_of_root(const std::string& directory) {
+  std::error_code error;
+  for (std::filesystem::recursive_directory_iterator entry(directory, error), end;
+       !error && entry != end; entry.increment(error)) {
+    struct stat status {};
+    if (::lstat(entry->path().c_str(), &status) == 0 && status.st_uid == 0 &&
+        (S_ISDIR(status.st_mode) || status.st_nlink == 1))
+      return true;
+    if (entry.depth() + 1 >= kMaxDepth) entry.disable_recursion_pending();
+  }
+  return false;
 }
 
 DirectoryOwner assign_directories(const char* name, const std::vector<std::string>& directories) {

@@ -40,4 +40,8 @@ struct DirectoryOwner {
 /// Returns false if the directory itself has another owner afterwards.
 bool change_owner(const std::string& directory, const User& user);
 
+/// Returns true if `directory` has an entry of root, which change_owner() would give to the user of
+/// this process. Works after confinement.
+[[nodiscard]] bool has_entry_of_root(const std::string& directory);
+
 }  // namespace vxs::confinement

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <bit>
@@ -146,7 +147,7 @@ Follower::Follower(DaemonLink& daemon, const pb::Task& task, Descriptor state_di
 void Follower::run() {
   while (!daemon_.state().has_durable_seq()) poll_daemon(kRetryPause);
   // Retry if the repository cannot be written. The journal retains the records in the meantime.
-  while (!run_writer() && !is_directory_replaced()) {
+  while (!run_writer() && !is_directory_replaced() && !needs_new_process_) {
     aggregate_snapshot_.reset();
     if (std::exchange(reopen_immediately_, false)) continue;
     progress_.set_has_final_attempt_failed(is_ending() && !is_final_attempt_due_);
@@ -183,6 +184,7 @@ Result<void> Follower::acquire_directory() {
   options_.guest_bytes_per_day = options_.guest_burst_bytes * refills_per_day;
   shares_file_system_with_journal_ =
       on_same_file_system(options_.repository, follow.journal_directory());
+  const bool was_root = ::geteuid() == 0;
   const auto [user, warning] =
       confinement::assign_directories(confinement::kHistoryUser, {options_.repository});
   if (!warning.empty()) daemon_.log(pb::Log::LEVEL_WARNING, "history: " + warning);
@@ -193,6 +195,7 @@ Result<void> Follower::acquire_directory() {
     confinement::change_history_user(user);
   }
   progress_.set_user(user.name);
+  has_left_root_ = was_root && user.uid != 0;
   return {};
 }
 
@@ -200,6 +203,11 @@ bool Follower::is_directory_replaced() const {
   if (directory_) return is_replaced(directory_, options_.repository);
   return is_replaced(state_directory_,
                      options_.repository.substr(0, options_.repository.rfind('/')));
+}
+
+bool Follower::is_blocked_by_root(const Error& error) const {
+  return has_left_root_ && (error.code == EACCES || error.code == EPERM) &&
+         confinement::has_entry_of_root(options_.repository);
 }
 
 // --- The daemon -------------------------------------------------------------
@@ -257,6 +265,7 @@ Result<bool> Follower::execute_command(store::HistoryWriter& writer) {
   const auto result = execute(writer, {command.args().begin(), command.args().end()});
   // The writer must be reopened. The command stays pending and is retried with the new writer.
   if (!result && result.error().code == store::HistoryWriter::kNeedsRepair) return false;
+  if (!result && is_blocked_by_root(result.error())) return tl::unexpected(result.error());
   if (!result && result.error().code == ENOSPC && space_shortfall() != 0)
     return tl::unexpected(result.error());
   finish_command(result);
@@ -317,6 +326,11 @@ bool Follower::fail(const Error& error) {
     return false;
   }
   if (is_directory_replaced()) return false;
+  needs_new_process_ = is_blocked_by_root(error);
+  if (needs_new_process_) {
+    daemon_.log(kInfo, "history: restarting to take over the files that root has created");
+    return false;
+  }
   if (error.code == ENOSPC) {
     awaits_space_ = space_shortfall() != 0;
     if (awaits_space_) return false;

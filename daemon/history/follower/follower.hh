@@ -53,6 +53,9 @@ class Follower {
   /// Creates and locks the repository's directory, and confines the process to it.
   Result<void> acquire_directory();
   [[nodiscard]] bool is_directory_replaced() const;
+  /// Returns true if the error may be due to files that root's Git has created. Only a new process
+  /// can take them over, before it gives up root.
+  [[nodiscard]] bool is_blocked_by_root(const Error& error) const;
 
   // Unless documented otherwise, the functions below that return bool return false after an error.
   // The error has already been logged, and the repository must be reopened.
@@ -155,6 +158,8 @@ class Follower {
   std::atomic<bool> postpones_maintenance_{false};  ///< While stopping or ending.
   /// Opening a new writer may cure the error, so skip the retry delay.
   bool reopen_immediately_ = false;
+  bool has_left_root_ = false;
+  bool needs_new_process_ = false;
   unsigned repairs_ = 0;  ///< Since the last successful write.
   /// No records are added until space_shortfall() is 0.
   bool awaits_space_ = false;

@@ -31,12 +31,17 @@ tl::unexpected<Error> object_database_error(int code, const std::string& action)
 
 Result<ObjectStore> ObjectStore::open(const std::string& path) {
   initialise_libgit2();
-  ObjectStore store(path);
   // The shadow tree caches the objects that it reads, so libgit2's cache (256 MB) is redundant.
   git_libgit2_opts(GIT_OPT_ENABLE_CACHING, 0);
   git_libgit2_opts(GIT_OPT_SET_MWINDOW_SIZE, kMapWindow);
   git_libgit2_opts(GIT_OPT_SET_MWINDOW_MAPPED_LIMIT, kMappedLimit);
   git_libgit2_opts(GIT_OPT_SET_MWINDOW_FILE_LIMIT, kMaxOpenPacks);
+  return open_without_limits(path);
+}
+
+Result<ObjectStore> ObjectStore::open_without_limits(const std::string& path) {
+  initialise_libgit2();
+  ObjectStore store(path);
   VXS_TRY(store.reopen());
   return store;
 }

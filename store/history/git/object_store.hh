@@ -25,6 +25,8 @@ class ObjectStore {
   /// Opens the object database of the repository at `path`. Also sets libgit2's memory limits,
   /// which apply to the whole process. Error: kDamaged.
   [[nodiscard]] static Result<ObjectStore> open(const std::string& path);
+  /// Like open(), but leaves libgit2's settings to a process that also reads with other means.
+  [[nodiscard]] static Result<ObjectStore> open_without_limits(const std::string& path);
 
   [[nodiscard]] PackBuilder& pack() noexcept { return *pack_; }
   [[nodiscard]] const PackBuilder& pack() const noexcept { return *pack_; }

@@ -55,6 +55,22 @@ Result<bool> pack_contains(Env& env, const std::string& stem, const ObjectId& id
   return false;
 }
 
+Result<void> visit_packed_ids(Env& env, const std::string& stem,
+                              const std::function<void(const ObjectId&)>& visit) {
+  constexpr std::uint64_t kIdsPerRead = 2048;
+  const auto file = VXS_TRY(env.open_file(stem + ".idx", false));
+  std::string bytes;
+  VXS_TRY(file->read_at(0, kIndexIdsStart, bytes));
+  const std::uint64_t count = bytes.size() < kIndexIdsStart ? 0 : be32(bytes, kIndexIdsStart - 4);
+  for (std::uint64_t first = 0; first < count && !bytes.empty(); first += kIdsPerRead) {
+    VXS_TRY(file->read_at(kIndexIdsStart + first * ObjectId::kSize,
+                          std::min(kIdsPerRead, count - first) * ObjectId::kSize, bytes));
+    for (std::size_t pos = 0; pos + ObjectId::kSize <= bytes.size(); pos += ObjectId::kSize)
+      visit(ObjectId::from_raw(std::string_view(bytes).substr(pos, ObjectId::kSize)));
+  }
+  return {};
+}
+
 std::optional<std::vector<PackEntry>> parse_pack_index(std::string_view index) {
   using namespace std::string_view_literals;
   constexpr std::uint32_t kLargeOffset = 0x80000000U;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -26,6 +27,11 @@ namespace vxs::store {
 /// Looks up an object in `<stem>.idx`, of which it reads only a small part. Returns false if that
 /// part is corrupt. Error: kIo.
 [[nodiscard]] Result<bool> pack_contains(Env& env, const std::string& stem, const ObjectId& id);
+
+/// Passes each object ID in `<stem>.idx` to `visit`. Uses a fixed amount of memory, and does not
+/// detect a corrupt index. Error: kIo.
+[[nodiscard]] Result<void> visit_packed_ids(Env& env, const std::string& stem,
+                                            const std::function<void(const ObjectId&)>& visit);
 
 /// The header of a pack entry.
 struct EntryHeader {

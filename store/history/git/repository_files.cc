@@ -19,9 +19,13 @@ constexpr std::string_view kConfig =
     "\tfilemode = true\n"
     "\tbare = true\n"
     "\tlogAllRefUpdates = false\n"
-    "\tsharedRepository = 0600\n"
     "[gc]\n"
     "\tauto = 0\n";
+/// Lets the owner read the files that root's Git creates, whatever its umask. The repository's
+/// directories keep other users out.
+constexpr std::string_view kSharedConfig = "[core]\n\tsharedRepository = 0644\n";
+/// The directory of an incremental multi-pack index, in objects/pack.
+constexpr std::string_view kPackIndexChain = "multi-pack-index.d";
 
 std::string flat_name(std::string name) {
   std::ranges::replace(name, '/', '-');
@@ -98,7 +102,7 @@ Result<void> RepositoryFiles::create_repository(const RepositorySetup& setup) {
     VXS_TRY(env_.make_directories(path_ + directory));
   }
   const std::array<std::pair<const char*, std::string>, 5> files{{
-      {"config", std::string(kConfig) + setup.config},
+      {"config", fmt::format("{}{}{}", kConfig, kSharedConfig, setup.config)},
       {"description", setup.description},
       {"README", setup.readme},
       {"info/exclude", ""},
@@ -149,11 +153,18 @@ Result<void> RepositoryFiles::clean_up(const RepositorySetup& setup) {
 
 Result<void> RepositoryFiles::prepare(const RepositorySetup& setup) {
   if (!env_.exists(path_ + "/HEAD")) VXS_TRY(create_repository(setup));
-  return clean_up(setup);
+  VXS_TRY(clean_up(setup));
+  // A clone lacks the setting, and 0.6.0 wrote another value. The history must open on a full disk.
+  const auto config = env_.read_file(path_ + "/config");
+  if (config && config->find(kSharedConfig) == std::string::npos)
+    (void)replace_file("config", fmt::format("{}\n{}", trim(*config), kSharedConfig));
+  return {};
 }
 
 Result<std::vector<std::string>> RepositoryFiles::pack_names() {
-  return env_.list_directory(path_ + "/objects/pack");
+  auto names = VXS_TRY(env_.list_directory(path_ + "/objects/pack"));
+  std::erase(names, kPackIndexChain);
+  return names;
 }
 
 PackSpool RepositoryFiles::spool(std::string_view name, std::size_t memory) {
@@ -349,6 +360,14 @@ Result<void> RepositoryFiles::remove_object_caches() {
   const auto names = VXS_TRY(list(chain));
   for (const std::string& name : names) VXS_TRY(remove(chain + name));
   VXS_TRY(remove("objects/info/commit-graph"));
+  return remove_multi_pack_index();
+}
+
+Result<void> RepositoryFiles::remove_multi_pack_index() {
+  const std::string chain = fmt::format("objects/pack/{}/", kPackIndexChain);
+  const auto names = VXS_TRY(list(chain));
+  if (!names.empty()) VXS_TRY(remove(chain + "multi-pack-index-chain"));  // It lists the others.
+  for (const std::string& name : names) VXS_TRY(remove(chain + name));
   return remove("objects/pack/multi-pack-index");
 }
 

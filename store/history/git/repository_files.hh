@@ -75,6 +75,8 @@ class RepositoryFiles {
   /// Removes any commit-graph and multi-pack-index that an administrator has created. Call it
   /// before deleting objects, to which they would still refer.
   [[nodiscard]] Result<void> remove_object_caches();
+  /// The part of remove_object_caches() that must precede the deletion of any pack.
+  [[nodiscard]] Result<void> remove_multi_pack_index();
 
   /// Reads a text file that should end with a checksum line. A missing file is empty and
   /// unchecked. An unchecked file counts as corrupt unless it consists of complete lines of text.

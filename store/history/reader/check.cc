@@ -12,12 +12,14 @@
 
 #include "protocol/escape.hh"
 #include "store/base/text.hh"
+#include "store/history/format/complete_part.hh"
 #include "store/history/format/git_path.hh"
 #include "store/history/format/meta_file.hh"
 #include "store/history/format/state_files.hh"
 #include "store/history/format/watch_log.hh"
 #include "store/history/git/pack_file.hh"
 #include "store/history/git/repository_files.hh"
+#include "store/history/reader/revision.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_view.hh"
 
@@ -33,6 +35,8 @@ constexpr const char* kIndexAdvice =
     "delete the file, and do not use --trust-index until then; the daemon rebuilds its own index";
 constexpr const char* kStateAdvice =
     "restart the daemon, which replaces the file; a copy does not need it";
+constexpr const char* kIncompleteAdvice =
+    "make another copy if you can; queries and the daemon use the complete commits of this one";
 constexpr const char* kModifiedAdvice =
     "a program other than vxenstored modified the repository; run 'vxs stop', move the repository "
     "aside (keep it as evidence) and start the daemon again; it creates a new history from the "
@@ -54,6 +58,12 @@ class Checker {
     const auto shallow = files_.read_shallow();
     if (!shallow) add_finding(shallow.error().message, kStateAdvice);
     boundaries_ = shallow.value_or(std::set<ObjectId>());
+    if (const CompletePart* const part = repository_.complete_part()) {
+      add_finding(describe_complete_part(repository_), kIncompleteAdvice);
+      heads = part->head.heads;
+      epochs_ = part->epochs;
+      boundaries_ = part->links.shallow;
+    }
     check_epochs(heads);
     for (const BranchIndex branch : kBranches) check_chain(heads[branch], branch == kMainBranch);
     check_other_refs();
@@ -90,6 +100,7 @@ class Checker {
 
   /// Returns true if the daemon has removed the epoch since the check began.
   bool has_expired(EpochNumber number) {
+    if (repository_.complete_part() != nullptr) return false;
     const auto epochs = read_epochs(files_).value_or(epochs_);
     const auto epoch = std::ranges::find(epochs, number, &Epoch::number);
     return epoch == epochs.end() || epoch->is_set_aside;
@@ -273,6 +284,9 @@ class Checker {
          env_->list_directory(directory).value_or(std::vector<std::string>())) {
       const ObjectId newest = parse_epoch_file(name).id;
       if (!chain_commits_.contains(newest)) continue;
+      // Queries ignore the part of an epoch whose last commit only the next epoch has.
+      if (repository_.complete_part() != nullptr && repository_.shallow().contains(newest))
+        continue;
       const auto bytes = env_->read_file(fmt::format("{}/{}", directory, name));
       if (!bytes || matches_commits(*bytes, newest).value_or(true)) continue;
       add_finding(fmt::format("index file {}/{} does not match the commits", kIndexDirectory, name),
@@ -407,6 +421,21 @@ class Checker {
 };
 
 }  // namespace
+
+std::string describe_complete_part(const Repository& repository) {
+  const CompletePart& part = *repository.complete_part();
+  const auto head = read_commit_head(repository, part.head.heads[kMainBranch]);
+  std::string text = "this history is incomplete, like a copy made while the daemon was writing";
+  if (head) {
+    text += fmt::format("; its newest complete commit is #{} at {}", head->seq,
+                        format_local_time(head->time_us));
+  }
+  for (const MissingPeriod& period : part.lost_periods)
+    text += fmt::format("; #{}..#{} are missing", period.first, period.last);
+  for (const std::string& name : part.lost_pins)
+    text += fmt::format("; {} is missing", protocol::escaped(name));
+  return text;
+}
 
 CheckCounts check_history(const Repository& repository,
                           const std::function<void(const Finding&)>& report) {

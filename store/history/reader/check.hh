@@ -24,6 +24,10 @@ struct CheckCounts {
   std::set<EpochNumber> damaged_epochs;
 };
 
+/// Describes the limits of an incomplete copy in one sentence. REQUIRES: the repository has a
+/// complete_part().
+[[nodiscard]] std::string describe_complete_part(const Repository& repository);
+
 /// Reads every object that is reachable from a ref or an epoch, back to the `shallow` boundaries
 /// (libgit2 verifies the hashes unless that is disabled), and checks that:
 /// - refs point to commits;
@@ -37,6 +41,7 @@ struct CheckCounts {
 /// - the checksums of the packs, their indexes and the state files are valid;
 /// - each file of the commit index is identical to one that is built from the commits.
 ///
+/// If the repository has a complete_part(), that is a problem, and only that part is checked.
 /// All problems, including read errors, are passed to `report`. A repository without commits is
 /// valid. Safe to call while the daemon is writing.
 [[nodiscard]] CheckCounts check_history(const Repository& repository,

@@ -6,6 +6,7 @@
 #include "protocol/credentials.hh"
 #include "protocol/escape.hh"
 #include "store/base/result.hh"
+#include "store/history/format/complete_part.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/format/newest_seq.hh"
 #include "store/history/format/placeholders.hh"
@@ -110,12 +111,17 @@ class TreeLoader {
 
 Result<Seq> load_tree_from_history(const std::string& repository, PermTable& perms, Tree& tree,
                                    std::vector<std::string>& missing, const OlderState* older) {
-  const auto opened = VXS_TRY(reader::Repository::open(repository));
+  auto opened = VXS_TRY(reader::Repository::open(repository));
+  VXS_TRY(opened.limit_to_complete_part());
+  const CompletePart* const part = opened.complete_part();
+  if (part != nullptr && part->latest.is_null())
+    return damaged("cannot load the tree from the history: its newest commits are missing");
   const auto env = make_posix_env();
   RepositoryFiles files(*env, repository, false);
   const auto read_head = [&](const ObjectId& id) { return reader::read_commit_head(opened, id); };
-  auto newest = opened.main_head().and_then(read_head);
-  if (!newest) {  // If only the ref is damaged, the recorded head takes its place.
+  auto newest = (part != nullptr ? part->latest : opened.main_head()).and_then(read_head);
+  if (!newest &&
+      part == nullptr) {  // If only the ref is damaged, the recorded head takes its place.
     const auto recorded = VXS_TRY(read_recorded_heads(files));
     if (!recorded.empty()) newest = read_head(recorded.front().heads[kMainBranch]);
   }

@@ -12,8 +12,10 @@
 
 #include "store/base/error_text.hh"
 #include "store/base/text.hh"
+#include "store/history/format/complete_part.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/format/layout_version.hh"
+#include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
 
 namespace vxs::store::reader {
@@ -88,6 +90,15 @@ Result<Repository> Repository::open(const std::string& path, Index index) {
   return result;
 }
 
+Result<void> Repository::limit_to_complete_part() {
+  RepositoryFiles files(*env_, path_, false);
+  auto objects = VXS_TRY(ObjectStore::open_without_limits(path_));
+  auto part = VXS_TRY(find_complete_part(files, objects));
+  if (!part) return {};
+  complete_part_ = std::make_shared<const CompletePart>(*std::move(part));
+  return refresh();
+}
+
 Result<void> Repository::refresh() const {
   RepositoryFiles files(*env_, path_, false);
   // List the index first: if an expiry has deleted a part, `shallow` then has the new boundary.
@@ -99,7 +110,7 @@ Result<void> Repository::refresh() const {
         index_files_[file.id] = name;
     }
   }
-  auto shallow = VXS_TRY(files.read_shallow());
+  auto shallow = complete_part_ ? complete_part_->links.shallow : VXS_TRY(files.read_shallow());
   if (odb_ && shallow == shallow_) return read_periods();
   // Open only the object database: opening the repository would make libgit2 read its
   // configuration.
@@ -165,6 +176,11 @@ std::string Repository::index_file(const ObjectId& newest) const {
 }
 
 Result<ObjectId> Repository::ref(const std::string& name) const {
+  if (complete_part_) {
+    const auto found = complete_part_->links.refs.find(name);
+    if (found != complete_part_->links.refs.end()) return found->second;
+    return not_found(fmt::format("cannot find {} in {}", name, path_));
+  }
   int is_valid_name = 0;  // `name` may be user input such as "../".
   git_reference_name_is_valid(&is_valid_name, name.c_str());
   const auto id =
@@ -200,6 +216,13 @@ Result<ObjectId> Repository::failed_head() const {
 }
 
 Result<std::vector<GitRefName>> Repository::refs(std::string_view prefix) const {
+  if (complete_part_) {
+    std::vector<GitRefName> kept;
+    for (const auto& [name, target] : complete_part_->links.refs) {
+      if (name.starts_with(prefix)) kept.push_back({name, target});
+    }
+    return kept;
+  }
   const auto names = RepositoryFiles(*env_, path_, false).ref_names(std::string(prefix));
   if (!names) {
     return io_error(fmt::format("cannot list the refs of {}: {}", path_, names.error().message),

@@ -22,6 +22,10 @@
 #include "store/history/index/index_part.hh"
 #include "store/history/reader/periods.hh"
 
+namespace vxs::store {
+struct CompletePart;
+}
+
 namespace vxs::store::reader {
 
 struct MissingRange;
@@ -37,6 +41,12 @@ class Repository {
   /// (missing, not a repository, permission denied, or an unsupported layout or Git format).
   [[nodiscard]] static Result<Repository> open(const std::string& path,
                                                Index index = Index::kIgnored);
+
+  /// Makes the refs and the boundaries those of the complete part, if this is an incomplete copy
+  /// (format/complete_part.hh). REQUIRES: no daemon is writing it. Errors: kIo.
+  [[nodiscard]] Result<void> limit_to_complete_part();
+  /// Returns nullptr unless limit_to_complete_part() has found the history incomplete.
+  [[nodiscard]] const CompletePart* complete_part() const noexcept { return complete_part_.get(); }
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
   [[nodiscard]] bool trusts_index() const noexcept { return index_ == Index::kTrusted; }
@@ -134,6 +144,7 @@ class Repository {
   mutable GitOdb odb_;
   mutable std::set<ObjectId> shallow_;
   std::set<ObjectId> shallow_at_open_;
+  std::shared_ptr<const CompletePart> complete_part_;
   mutable std::unordered_map<ObjectId, std::string, ObjectIdHash> index_files_;
   std::unique_ptr<Parts> parts_ = std::make_unique<Parts>();
 };

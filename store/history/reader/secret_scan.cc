@@ -306,7 +306,8 @@ Result<void> SecretScanner::check_no_stray_files() {
     if (name != "info" && !name.ends_with(".lock")) directories.push_back("objects/" + name);
   }
   for (const std::string& directory : directories) {
-    const auto names = VXS_TRY(files_.list(directory));
+    const auto names =
+        VXS_TRY(directory == "objects/pack" ? files_.pack_names() : files_.list(directory));
     for (const std::string& name : names) {
       const EpochNumber number = parse_epoch_file(name).epoch;
       if (std::ranges::find(epochs, number, &Epoch::number) != epochs.end()) continue;

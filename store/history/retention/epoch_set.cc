@@ -5,11 +5,11 @@
 #include <cerrno>
 
 #include "protocol/escape.hh"
-#include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/damage_report.hh"
+#include "store/history/format/epoch_links.hh"
 #include "store/history/format/trailer.hh"
 #include "store/history/git/pack_file.hh"
 #include "store/history/git/tree_copy.hh"
@@ -25,10 +25,6 @@ constexpr std::string_view kNextEpochsFile = "next-epochs";
 
 std::int64_t commit_time_us(const ParsedCommit& commit) noexcept {
   return time_trailer(commit.message).value_or(commit.author_time * kSecondUs);
-}
-
-EpochNumber epoch_of_ref(std::string_view name) noexcept {
-  return parse_integer<EpochNumber>(name.substr(name.rfind('/') + 1)).value_or(0);
 }
 
 /// Returns the target of a ref, or null if it is missing or corrupt.
@@ -338,8 +334,7 @@ Result<void> EpochSet::resume_replacement() {
 }
 
 Result<void> EpochSet::move_heads(const RecordedHead& head) {
-  Refs refs;
-  auto shallow = VXS_TRY(find_boundaries(refs));
+  auto shallow = VXS_TRY(link_epochs(files_, objects_, epochs_)).shallow;
   auto old_shallow = VXS_TRY(files_.read_shallow());
   shallow.merge(old_shallow);
   VXS_TRY(files_.write_shallow(shallow));
@@ -359,35 +354,8 @@ Result<void> EpochSet::move_heads(const RecordedHead& head) {
   return files_.sync_directory(files_.path() + "/vxenstored");
 }
 
-Result<std::set<ObjectId>> EpochSet::find_boundaries(Refs& refs) {
-  std::set<ObjectId> shallow, adopted;
-  const auto has_parent = [this](const ObjectId& id) {
-    std::string text;
-    const auto commit = objects_.read_commit(id, text);
-    return commit && !commit->parents.empty() && objects_.read_commit(commit->parents[0], text);
-  };
-  Epoch previous;
-  for (const Epoch& epoch : epochs_) {
-    if (epoch.is_set_aside) continue;
-    if (epoch.is_adopted) adopted = VXS_TRY(files_.read_shallow());
-    for (const BranchIndex branch : kBranches) {
-      const ObjectId& start = epoch.start.heads[branch];
-      const ObjectId& end = previous.end.heads[branch];
-      // A copy fills its holes.
-      if (start == end && adopted.contains(start) && has_parent(start)) adopted.erase(start);
-      if (start == end) continue;
-      if (!start.is_null()) shallow.insert(start);
-      if (!end.is_null()) refs[epoch_ref_prefix(branch) + std::to_string(previous.number)] = end;
-    }
-    previous = epoch;
-  }
-  shallow.merge(adopted);
-  return shallow;
-}
-
 Result<void> EpochSet::match_list() {
-  Refs refs;
-  const auto shallow = VXS_TRY(find_boundaries(refs));
+  const auto [shallow, refs] = VXS_TRY(link_epochs(files_, objects_, epochs_));
   VXS_TRY(update_refs(refs));
   // A commit-graph would contradict the boundary.
   if (files_.read_shallow() != shallow) VXS_TRY(files_.remove_object_caches());

@@ -110,8 +110,6 @@ class EpochSet {
 
   Result<void> resume_replacement();
   Result<void> move_heads(const RecordedHead& head);
-  /// Returns the contents of `shallow` that the list implies, and adds the epochs' refs to `refs`.
-  Result<std::set<ObjectId>> find_boundaries(Refs& refs);
   /// Saves the list, and makes the repository match it.
   Result<void> apply();
   Result<void> match_list();

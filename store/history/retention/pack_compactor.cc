@@ -16,6 +16,7 @@
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/epochs.hh"
+#include "store/history/git/pack_file.hh"
 #include "store/history/git/pack_merger.hh"
 
 namespace vxs::store {
@@ -92,16 +93,21 @@ Result<void> PackCompactor::open() {
   const auto repack_state = VXS_TRY(files_.read_state("repack-state"));
   const std::string merged_name = repack_state.substr(0, repack_state.find('\n'));
   const bool is_published = std::ranges::binary_search(names, merged_name + ".idx");
-  for (const std::string& file : names) {
-    if (!file.ends_with(".idx")) continue;
-    std::string name = file.substr(0, file.size() - 4);
+  const auto deadline_of = [&](const std::string& name) {
+    const auto deadline = find_deadline(obsolete_list, name);
+    return deadline || !is_published || name == merged_name ? deadline
+                                                            : find_deadline(repack_state, name);
+  };
+  std::erase_if(names, [](const std::string& file) { return !file.ends_with(".idx"); });
+  for (std::string& name : names) name.resize(name.rfind('.'));
+  const auto unmerged = VXS_TRY(find_unmerged_epochs(
+      names, [&](const std::string& name) { return deadline_of(name).has_value(); }));
+  for (std::string& name : names) {
+    const EpochNumber epoch = parse_epoch_file(name).epoch;
     const bool has_pack_file = files_.env().exists(pack_path(name, ".pack"));
     const auto bytes = has_pack_file ? file_size(name, ".pack") : Result<std::uint64_t>();
     const auto index = file_size(name, ".idx");
-    auto deadline = find_deadline(obsolete_list, name);
-    if (!deadline && is_published && name != merged_name)
-      deadline = find_deadline(repack_state, name);
-    if (deadline) {
+    if (const auto deadline = deadline_of(name); deadline && !unmerged.contains(epoch)) {
       // Restore the remaining grace period. Clamp it in case the system clock was changed.
       const auto remaining = std::clamp(*deadline - unix_seconds(), std::int64_t{0}, kGraceSeconds);
       obsolete_.push_back({std::move(name), Clock::now() + std::chrono::seconds(remaining),
@@ -111,12 +117,43 @@ Result<void> PackCompactor::open() {
     if (!bytes) return tl::unexpected(bytes.error());
     if (!index) return tl::unexpected(index.error());
     const std::uint64_t entry_bytes = std::max(*index, kIndexOverhead) - kIndexOverhead;
-    const EpochNumber epoch = parse_epoch_file(name).epoch;
     newest_epoch_ = std::max(newest_epoch_, epoch);
     packs_.push_back({std::move(name), epoch, *bytes, entry_bytes / kIndexBytesPerObject,
                       !has_pack_file || epoch == 0});
   }
+  if (!unmerged.empty()) (void)write_obsolete();  // The next open() would repeat the check.
   return {};
+}
+
+Result<std::set<EpochNumber>> PackCompactor::find_unmerged_epochs(
+    std::span<const std::string> names,
+    const std::function<bool(const std::string&)>& is_superseded) {
+  std::set<EpochNumber> epochs, unmerged;
+  for (const std::string& name : names) {
+    if (is_superseded(name)) epochs.insert(parse_epoch_file(name).epoch);
+  }
+  for (const EpochNumber epoch : epochs) {
+    const auto visit_packs = [&](bool superseded, const auto& visit) -> Result<void> {
+      for (const std::string& name : names) {
+        if (parse_epoch_file(name).epoch != epoch || is_superseded(name) != superseded) continue;
+        auto visited = visit_packed_ids(files_.env(), pack_path(name, ""), visit);
+        if (!visited && visited.error().code != EIO) return visited;  // Repair handles it.
+      }
+      return {};
+    };
+    std::vector<ObjectId> ids;
+    VXS_TRY(visit_packs(true, [&ids](const ObjectId& id) { ids.push_back(id); }));
+    std::sort(ids.begin(), ids.end());
+    ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
+    std::vector<bool> is_merged(ids.size());
+    VXS_TRY(visit_packs(false, [&](const ObjectId& id) {
+      const auto found = std::lower_bound(ids.begin(), ids.end(), id);
+      if (found != ids.end() && *found == id)
+        is_merged[static_cast<std::size_t>(found - ids.begin())] = true;
+    }));
+    if (std::count(is_merged.begin(), is_merged.end(), false) != 0) unmerged.insert(epoch);
+  }
+  return unmerged;
 }
 
 Result<std::uint64_t> PackCompactor::file_size(const std::string& name, std::string_view suffix) {
@@ -211,7 +248,7 @@ Result<bool> PackCompactor::remove_expired(Clock::time_point now) {
   if (std::ranges::none_of(obsolete_, is_expired)) return false;
   // Remove any multi-pack-index that an administrator has created, because it would refer to the
   // deleted packs.
-  VXS_TRY(files_.remove("objects/pack/multi-pack-index"));
+  VXS_TRY(files_.remove_multi_pack_index());
   for (std::size_t i = 0; i < obsolete_.size();) {
     if (!is_expired(obsolete_[i])) {
       ++i;

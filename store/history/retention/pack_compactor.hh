@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -104,6 +105,12 @@ class PackCompactor {
   /// grace period ends.
   [[nodiscard]] std::uint64_t full_pack_bytes() const noexcept;
   Result<std::uint64_t> file_size(const std::string& name, std::string_view suffix);
+  /// Returns the epochs whose superseded packs have an object that their other packs lack. A copy
+  /// of a live repository can have the list of superseded packs without the pack that replaced
+  /// them.
+  Result<std::set<EpochNumber>> find_unmerged_epochs(
+      std::span<const std::string> names,
+      const std::function<bool(const std::string&)>& is_superseded);
   struct Compaction;
   void start_compaction(std::vector<std::string> names);
   /// Advances the current merge, or starts the next one. Returns false if there is nothing to

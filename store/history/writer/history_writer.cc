@@ -227,9 +227,12 @@ Result<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t
       return rejected("cannot continue the history at #" + std::to_string(seq) +
                       ": it had already reached #" + std::to_string(durable_seq_));
     }
-    const bool has_lost_epoch = has_lost_heads && !epochs_->ended().empty();
-    gap_from =
-        std::min(seq, (has_lost_epoch ? epochs_->ended().back().start.seq : durable_seq_) + 1);
+    Seq kept_seq = durable_seq_;
+    if (has_lost_heads && !epochs_->ended().empty()) {
+      const Epoch& last = epochs_->ended().back();
+      kept_seq = last.is_set_aside ? last.start.seq : last.end.seq;
+    }
+    gap_from = std::min(seq, kept_seq + 1);
     gap_to = seq;
   }
   VXS_TRY(repair_on_damage(commits_->add_snapshot(tree, seq, time_us, gap_from, gap_to, changes,

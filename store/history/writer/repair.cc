@@ -8,11 +8,11 @@
 
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
+#include "store/history/format/complete_part.hh"
 #include "store/history/format/damage_report.hh"
 #include "store/history/format/newest_seq.hh"
 #include "store/history/format/state_files.hh"
 #include "store/history/git/pack_file.hh"
-#include "store/history/retention/outdated_list.hh"
 #include "store/history/writer/redaction_rules.hh"
 
 namespace vxs::store {
@@ -66,6 +66,15 @@ Result<void> report_finding(RepositoryFiles& files, std::vector<std::string>& wa
       fmt::format("history: the repository was damaged: {}. Check the disk, then delete {}/{}",
                   finding.text, files.path(), kDamagedDirectory));
   return add_to_damage_report(files, finding);
+}
+
+std::string describe_loss(const CompletePart& part) {
+  std::string text = "packs are missing, as in a copy of a live history";
+  for (const MissingPeriod& period : part.lost_periods)
+    text += fmt::format("; lost #{}..#{}", period.first, period.last);
+  if (!part.lacks_newest) return text;
+  return fmt::format("{}; kept the commits up to #{}; the history continues from a snapshot", text,
+                     part.end.seq);
 }
 
 }  // namespace
@@ -138,8 +147,41 @@ Result<void> Repair::check_files() {
   }
   for (const std::string_view name : kStateFiles) VXS_TRY(check_state_file(name));
   VXS_TRY(check_packed_refs());
-  if (VXS_TRY(complete_epoch_list(files_, objects_)))
+  return keep_complete_part();
+}
+
+Result<void> Repair::keep_complete_part() {
+  const auto part = VXS_TRY(find_complete_part(files_, objects_));
+  // If the disk is full, the history continues from the older commit, and repeats its records.
+  if (part && part->is_main_behind && !part->changes_epochs_or_heads)
+    (void)files_.write_ref(RepositoryFiles::kMain, part->head.heads[kMainBranch]);
+  // EpochSet rebuilds the links. A repair that was requested sets whole epochs aside.
+  if (!part || !part->changes_epochs_or_heads ||
+      (!state_.cause.empty() && !part->has_unlisted_epochs))
+    return {};
+  if (part->has_loss()) {
+    // A loss of commits must raise the alert.
+    VXS_TRY(report_finding(files_, warnings_, describe_loss(*part)));
+    VXS_TRY(record_missing_periods(files_, part->lost_periods));
+  } else if (part->has_unlisted_epochs) {
     report("the state files were older than the packs; kept the newer epochs");
+  } else {
+    report("restored refs/heads/main and the list of epochs from the packs");
+  }
+  for (const std::string& name : part->lost_pins) {
+    VXS_TRY(files_.remove_ref(name));
+    warnings_.push_back("history: removed " + as_one_line(name) +
+                        ", because its commit is no longer in the history");
+  }
+  // The list comes first, because it preserves the evidence that there were later commits.
+  VXS_TRY(write_epochs(files_, part->epochs));
+  if (part->head.seq == 0) return {};
+  VXS_TRY(files_.write_state("last-seq", part->head.format()));
+  for (const BranchIndex branch : kBranches) {
+    const ObjectId& head = part->head.heads[branch];
+    VXS_TRY(head.is_null() ? files_.remove_ref(branch_ref(branch))
+                           : files_.write_ref(branch_ref(branch), head));
+  }
   return {};
 }
 

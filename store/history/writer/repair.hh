@@ -3,6 +3,9 @@
 //
 // If the head of `main` and its tree are readable, a new epoch starts from them. Otherwise the
 // history continues from a snapshot. Either way, `main` does not move back.
+//
+// If packs are missing when a writer opens, as in a copy of a live history, it keeps the complete
+// commits instead. `main` then moves back to the newest one, from which a snapshot continues.
 #pragma once
 
 #include <cstdint>
@@ -29,7 +32,8 @@ class Repair {
         epochs_(epochs),
         warnings_(warnings) {}
 
-  /// Verifies the state files and packed-refs. Call it before opening the compactor and the epochs.
+  /// Verifies the state files and packed-refs, and that they match the packs. Call it before
+  /// opening the compactor and the epochs.
   [[nodiscard]] Result<void> check_files();
   /// Verifies the branches and the newest packs, and performs a repair if one is needed or was
   /// requested. A repair reads every pack.
@@ -61,6 +65,8 @@ class Repair {
   Result<void> save(State state);
   Result<void> check_state_file(std::string_view name);
   Result<void> check_packed_refs();
+  /// Makes the list of epochs and the branches match the packs (format/complete_part.hh).
+  Result<void> keep_complete_part();
   /// Returns true if the commit is readable and in the current epoch. A branch that continued from
   /// any other commit would break when that commit's epoch expires.
   Result<bool> is_valid_head(const ObjectId& commit);

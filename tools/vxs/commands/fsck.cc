@@ -10,6 +10,7 @@
 
 #include "store/base/error_text.hh"
 #include "store/base/plural.hh"
+#include "store/history/format/complete_part.hh"
 #include "store/history/reader/check.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/daemon_state.hh"
@@ -162,8 +163,16 @@ int run(Context& context, const FsckOptions& options) {
     reporter.print_note("history: not checked: no repository at " + location->history_dir);
     return context.json() ? reporter.finish(counts) : reporter.exit_code();
   }
-  const auto repository = open_repository(location->history_dir);
+  auto repository = open_repository(location->history_dir);
   if (!repository) return report(context, repository.error());
+  (void)repository->limit_to_complete_part();  // The check reports any read error.
+  // The daemon's own files also disagree after a crash, and in a live history a loss is damage.
+  if (const store::CompletePart* const part = repository->complete_part();
+      part != nullptr && ((location->is_own_history && !part->has_loss()) ||
+                          context.source.sync(*location).value_or(true))) {
+    repository = open_repository(location->history_dir);
+    if (!repository) return report(context, repository.error());
+  }
   counts = reader::check_history(
       *repository, [&](const reader::Finding& finding) { reporter.add("history", finding); });
   if (!has_journal && !repository->main_head()) {

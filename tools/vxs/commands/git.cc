@@ -1,4 +1,5 @@
 // `vxs git`: runs Git on the history through systemd/git-as-owner, which is compiled in.
+#include <fmt/format.h>
 #include <poll.h>
 #include <unistd.h>
 
@@ -6,13 +7,16 @@
 #include <array>
 #include <cerrno>
 #include <csignal>
+#include <filesystem>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "store/base/shell_text.hh"
 #include "store/base/subprocess.hh"
 #include "store/base/text.hh"
+#include "store/history/format/complete_part.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
 
@@ -127,6 +131,30 @@ Result<int> run_git_escaped(Subprocess::Options options, Output& out) {
   return git.wait();
 }
 
+/// Returns the arguments of env(1) that make Git see only the complete part of a copy.
+std::vector<std::string> select_complete_part(const store::CompletePart& part) {
+  std::string refs = "VXS_REFS=", shallow = "VXS_SHALLOW=";
+  for (const auto& [name, id] : part.links.refs) refs += fmt::format("{} {}\n", id.hex(), name);
+  for (const store::ObjectId& id : part.links.shallow) shallow += id.hex() + '\n';
+  return {"env", refs, shallow};
+}
+
+/// Explains the commands that are unsuitable for a backup.
+void print_backup_hint(const GitOptions& options, const reader::Repository& repository,
+                       int status) {
+  const std::vector<std::string>& arguments = options.arguments;
+  const bool is_bundle = arguments.size() > 1 && arguments[0] == "bundle" &&
+                         arguments[1] == "create" && !repository.shallow().empty();
+  if (is_bundle)
+    print_error("warning: this bundle cannot be cloned, because older history has expired");
+  if (!is_bundle && (arguments[0] != "clone" || status == kExitOk)) return;
+  std::error_code ignored;
+  print_error(fmt::format(
+      "hint: to copy the history, run: git clone --mirror -u 'vxs git "
+      "upload-pack' {} DIRECTORY",
+      shell_word("file://" + std::filesystem::absolute(repository.path(), ignored).string())));
+}
+
 int run(Context& context, const GitOptions& options) {
   std::vector<std::string> arguments = options.arguments;
   if (arguments.empty()) return report(context, invalid("missing Git command"));
@@ -138,9 +166,14 @@ int run(Context& context, const GitOptions& options) {
   if (!repository) return report(context, repository.error());
   arguments.insert(arguments.begin(),
                    {"bash", "--norc", "-c", kGitAsOwner, "vxs", repository->path()});
+  if (const store::CompletePart* const part = repository->complete_part()) {
+    const auto prefix = select_complete_part(*part);
+    arguments.insert(arguments.begin(), prefix.begin(), prefix.end());
+  }
   const auto wait_status = run_git_escaped({.arguments = std::move(arguments)}, context.out);
   if (!wait_status) return report(context, wait_status.error());
   const int status = shell_status(*wait_status);
+  print_backup_hint(options, *repository, status);
   return status == 128 + SIGPIPE ? kExitOk : status;
 }
 

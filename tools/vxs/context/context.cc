@@ -12,6 +12,7 @@
 #include "store/base/error_text.hh"
 #include "store/base/result.hh"
 #include "store/history/format/report_marks.hh"
+#include "store/history/reader/check.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/timeline.hh"
 #include "store/xen/paths.hh"
@@ -113,6 +114,14 @@ std::string describe_report(const reader::Repository& repository) {
                      has_coverage ? head->message.reason : "part of a history");
 }
 
+/// After an error, the query itself reports the files that it cannot read.
+void note_incomplete_copy(const Context& context, reader::Repository& repository) {
+  if (!repository.limit_to_complete_part() || repository.complete_part() == nullptr) return;
+  const std::string message = reader::describe_complete_part(repository);
+  print_error("note: " + message);
+  if (context.json()) context.out.add_footer(json_line("search_note", {{"message", message}}));
+}
+
 void tune_libgit2() {
   // libgit2's SHA-1 is too slow for a walk over 100,000 commits. See Repository::object().
   git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0);
@@ -155,6 +164,7 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
       context.common.names_other_history() ? std::nullopt : read_ha_member(location.socket);
   bool is_saved = false, is_synced = false;
   const bool is_rolled_back = !member && context.source.is_rolled_back();
+  bool has_no_writer = is_rolled_back;
   if (member && !member->is_serving() && store::read_copy_record(location.history_dir)) {
     const auto copy = HistoryCopy::read(
         config::runtime_directory(std::filesystem::path(location.socket).parent_path()),
@@ -171,6 +181,7 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
     const auto result = context.source.sync(location);
     if (!result) print_warning("recent changes may be missing", result.error());
     is_synced = result && *result;
+    has_no_writer = result && !*result;
     is_saved =
         result && !*result && (!location.is_own_history || !context.common.state_dir.empty());
   }
@@ -183,6 +194,7 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   if (repository && !context.common.branch.empty())
     VXS_TRY(repository->select_period(context.common.branch));
   if (repository && is_saved && !is_copy) repository->mark_as_saved();
+  if (repository && has_no_writer) note_incomplete_copy(context, *repository);
   if (repository && is_rolled_back) {
     note_stock_daemon(*repository, location.socket);
   } else if (repository && !is_synced && !is_copy) {

@@ -11,6 +11,7 @@ vxs_test(history_integration_test
     history_fairness_test.cc
     history_fault_test.cc
     history_index_test.cc
+    history_live_copy_test.cc
     history_memory_test.cc
     history_over_quota_recovery_test.cc
     history_over_quota_test.cc

@@ -103,19 +103,30 @@ TEST_F(HistoryDamageTest, DamagedPackCostsOnlyItsEpoch) {
       for_each_damage(name, [&](bool is_missing) {
         EXPECT_TRUE(is_missing || !fsck_findings().empty());
         reopen();
-        // Only `vxs fsck` detects the loss of a whole pack from the middle of an epoch.
-        if (is_missing && damage_report().empty()) {
-          EXPECT_THAT(fsck_findings(), testing::HasSubstr("epoch " + std::to_string(epoch)));
-          require(writer->report_damage({epoch}));
+        if (is_missing) {
+          // The complete commits survive (history_live_copy_test.cc), but the loss is reported.
+          require(catch_up());
+          expect_valid();
+          EXPECT_THAT(damage_report(), testing::HasSubstr("packs are missing"));
+        } else {
+          expect_history_continues(epoch);
+          EXPECT_THAT(damage_report(),
+                      testing::HasSubstr("set aside epoch " + std::to_string(epoch)));
         }
-        expect_history_continues(epoch);
-        EXPECT_THAT(damage_report(),
-                    testing::HasSubstr("set aside epoch " + std::to_string(epoch)));
         EXPECT_TRUE(is_missing || env->exists(repository + "/vxenstored/damaged/" + name));
         EXPECT_FALSE(files().read_ref("refs/pinned/early")->is_null());
       });
     }
   }
+}
+
+TEST_F(HistoryDamageTest, PackThatVanishesWhileWriterIsOpenIsFoundByFsck) {
+  reopen();
+  require(files().remove(files_of(kOld, ".pack").at(0)));
+  EXPECT_THAT(fsck_findings(), testing::HasSubstr("epoch " + std::to_string(kOld)));
+  require(writer->report_damage({kOld}));
+  expect_history_continues(kOld);
+  EXPECT_THAT(damage_report(), testing::HasSubstr("set aside epoch " + std::to_string(kOld)));
 }
 
 TEST_F(HistoryDamageTest, DamagedRefOrStateFileIsReportedAndCostsNoCommit) {

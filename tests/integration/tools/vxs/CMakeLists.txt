@@ -123,6 +123,10 @@ vxs_add_test(git_as_owner
   PYTHON git_as_owner_test.py
   RUNS vxs)
 
+vxs_add_test(backup
+  PYTHON backup_test.py
+  RUNS simulated_host vxs)
+
 vxs_add_test(leftovers
   PYTHON leftovers_test.py
   RUNS simulated_host)
