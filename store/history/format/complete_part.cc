@@ -169,7 +169,8 @@ class CompletePartSearch {
     if (unlisted_ != std::set{next.number} || !is_in_packs(packs(next), heads_[kMainBranch]))
       return {};
     const auto scan = VXS_TRY(EpochScan::read(files_.env(), objects_, packs(next)));
-    if (!scan.has_child_of(heads_[kMainBranch]) && !scan.has_child_of(heads_[kFailedBranch]))
+    if (!scan.has_child_of(heads_[kMainBranch]) && !scan.has_child_of(heads_[kFailedBranch]) &&
+        scan.newest_seq(kFailedBranch) <= seq_of(heads_[kFailedBranch]))
       unlisted_.clear();
     return {};
   }

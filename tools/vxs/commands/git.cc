@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "store/base/error_text.hh"
 #include "store/base/shell_text.hh"
 #include "store/base/subprocess.hh"
 #include "store/base/text.hh"
@@ -150,8 +151,9 @@ void print_backup_hint(const GitOptions& options, const reader::Repository& repo
   if (!is_bundle && (arguments[0] != "clone" || status == kExitOk)) return;
   std::error_code ignored;
   print_error(fmt::format(
-      "hint: to copy the history, run: git clone --mirror -u 'vxs git "
+      "{}to copy the history, run: git clone --mirror -u 'vxs git "
       "upload-pack' {} DIRECTORY",
+      kHintLabel,
       shell_word("file://" + std::filesystem::absolute(repository.path(), ignored).string())));
 }
 

@@ -337,10 +337,11 @@ TEST_F(HistoryWriterTest, Bug_RecoversIfPowerCutKeepsLastSeqButLosesHead) {
   flush();
   writer.reset();
   std::filesystem::rename(before, main);
-  EXPECT_EQ(store::newest_history_seq(*env, repository), 3U);
+  EXPECT_EQ(store::newest_history_seq(*env, repository), 4U);
   reopen();
-  EXPECT_EQ(writer->durable_seq(), 3U);
-  add(scenario.records().back());
+  EXPECT_EQ(writer->durable_seq(), 4U);
+  EXPECT_TRUE(writer->take_warnings().empty());
+  add(scenario.write("/a", "3"));
   publish();
   EXPECT_EQ(log("-1 --format='%(trailers:key=Boot,valueonly)' main"), "boot-9\n\n");
 }
