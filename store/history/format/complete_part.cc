@@ -59,8 +59,11 @@ class CompletePartSearch {
     part_.latest = heads_[kMainBranch];
     if (suspects.contains(listed_.back().number)) find_head();
     part_.has_unlisted_epochs = !unlisted_.empty();
-    part_.changes_epochs_or_heads =
-        part_.head.heads != heads_ || format_epochs(part_.epochs) != format_epochs(listed_);
+    // Only last-seq shows the writer that `failed` is ahead of `main`.
+    const bool is_record_outdated =
+        recorded_line() == nullptr && part_.head.seq > seq_of(heads_[kMainBranch]);
+    part_.changes_epochs_or_heads = is_record_outdated || part_.head.heads != heads_ ||
+                                    format_epochs(part_.epochs) != format_epochs(listed_);
     const bool has_same_links = VXS_TRY(find_links());
     if (failure_) return tl::unexpected(*failure_);
     if (has_same_links && !part_.changes_epochs_or_heads && !part_.is_main_behind)
