@@ -156,6 +156,7 @@ vxs_library(vxs_history
     history/reader/commit_chain.cc
     history/reader/commit_records.cc
     history/reader/disk_usage.cc
+    history/reader/early_history.cc
     history/reader/load_tree.cc
     history/reader/name_search.cc
     history/reader/path_trace.cc

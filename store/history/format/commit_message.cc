@@ -181,7 +181,7 @@ bool store_trailer(CommitMessage& message, const Trailer& trailer) {
     case TrailerKey::kConflictsWith:
       return set_once(message.conflict, parse_conflict(text));
     case TrailerKey::kDomainEvent:
-      return set_once(message.domain_event, text);
+      return set_once(record != nullptr ? record->domain_event : message.domain_event, text);
     case TrailerKey::kSplit:
       return set_once(message.split, text);
     case TrailerKey::kMarker:
@@ -466,13 +466,14 @@ std::string CommitMessage::format(std::string_view record_lines) const {
   append_request_lines(
       out, std::span(requests).first(records.empty() ? requests.size() : records[0].first_request));
   append_steps_and_overwrites(out, details);
+  // After a record, this trailer would belong to that record.
+  append_if_present(out, TrailerKey::kDomainEvent, domain_event);
   for (std::size_t i = 0; i < records.size(); ++i) append_record(out, records[i], requests_of(i));
   out += record_lines;
   for (const std::string_view path : became_directories) {
     append_trailer(out, TrailerKey::kBecameDirectory, path);
   }
   append_if_present(out, TrailerKey::kConflictsWith, conflict);
-  append_if_present(out, TrailerKey::kDomainEvent, domain_event);
   append_if_present(out, TrailerKey::kSplit, split);
   append_if_present(out, TrailerKey::kMarker, marker);
   append_if_present(out, TrailerKey::kGap, gap);
@@ -516,6 +517,7 @@ void append_record(std::string& out, const RecordTrailer& record,
   }
   out += '\n';
   append_if_present(out, TrailerKey::kStartedBy, record.started_by);
+  append_if_present(out, TrailerKey::kDomainEvent, record.domain_event);
   append_start_details(out, record.details);
   append_request_lines(out, requests);
   append_steps_and_overwrites(out, record.details);

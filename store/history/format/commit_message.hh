@@ -135,6 +135,7 @@ struct RecordTrailer {
   /// those of the next record start.
   std::size_t first_request = 0;
   DetailTrailers details{};
+  std::string_view domain_event{};  ///< Only in the rollups of releases 0.1.0 and 0.2.0.
 
   friend bool operator==(const RecordTrailer&, const RecordTrailer&) = default;
 };

@@ -21,7 +21,7 @@ Result<std::vector<RecordedHead>> read_recorded_heads(RepositoryFiles& files) {
     const auto main = ObjectId::from_hex(consume_until(line, ' '));
     const auto seq = parse_integer<Seq>(consume_until(line, ' '));
     const std::string boot_id(consume_until(line, ' '));
-    const auto failed = ObjectId::from_hex(line);
+    const auto failed = line.empty() ? ObjectId{} : ObjectId::from_hex(line);  // 0.2.0 has none.
     if (main && seq && failed) heads.push_back({{*main, *failed}, *seq, boot_id});
   }
   return heads;

@@ -67,6 +67,7 @@ class Checker {
     check_epochs(heads);
     for (const BranchIndex branch : kBranches) check_chain(heads[branch], branch == kMainBranch);
     check_other_refs();
+    check_chain(repository_.failed_head().value_or(ObjectId{}), false);  // It may be generated.
     check_packs();
     check_state_files();
     check_index();

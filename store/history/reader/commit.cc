@@ -143,7 +143,12 @@ std::string_view HistoryCommit::outcome() const noexcept {
   return is_failed_transaction() ? outcome_name(AttemptOutcome::kConflict) : "committed";
 }
 
-std::string_view HistoryCommit::domain_event() const noexcept { return message.domain_event; }
+std::string_view HistoryCommit::domain_event() const noexcept {
+  for (const RecordTrailer& record : message.records) {
+    if (!record.domain_event.empty()) return record.domain_event;
+  }
+  return message.domain_event;
+}
 
 std::string_view HistoryCommit::started_by() const noexcept {
   if (!inherited_started_by.empty()) return inherited_started_by;
@@ -224,7 +229,7 @@ Result<CommitHead> parse_commit_head(const ObjectId& id, std::string_view bytes)
 }
 
 Result<std::string> read_commit_text(const Repository& repository, const ObjectId& id) {
-  auto text = repository.object(id, GIT_OBJECT_COMMIT);
+  auto text = repository.commit(id);
   const auto& shallow = repository.shallow();
   if (!text || !repository.may_have_boundaries()) return text;
   const auto stored = store::parse_commit(*text);

@@ -16,6 +16,8 @@ namespace {
 /// Builds the subject that the record would have had as a separate commit, but without VM names.
 std::string record_subject(const HistoryCommit& record) {
   const CommitMessage& message = record.message;
+  if (!message.domain_event.empty())
+    return domain_event_subject({}, message.domid().value_or(0), message.domain_event);
   const CommitView view(record);
   // This record holds only the "… and N more" line of an aggregate commit.
   if (view.parts().changes.empty() && !view.complete()) {
@@ -49,7 +51,8 @@ HistoryCommit record_as_commit(const HistoryCommit& enclosing, std::size_t index
                     .transaction = fields.transaction,
                     .base_seq = fields.base_seq,
                     .details = fields.details,
-                    .requests = std::vector(requests.begin(), requests.end())};
+                    .requests = std::vector(requests.begin(), requests.end()),
+                    .domain_event = fields.domain_event};
   record.subject = record_subject(record);
   return record;
 }

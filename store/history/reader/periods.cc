@@ -37,7 +37,11 @@ Result<ChainLink> read_link(const ReadCommit& read, const ObjectId& id) {
 std::uint64_t period_number(std::string_view name, BranchIndex branch) {
   if (!consume_prefix(name, kBranchNames.at(branch))) return 0;
   if (name.empty()) return 1;
-  return consume_prefix(name, "-") ? parse_integer<std::uint64_t>(name).value_or(0) : 0;
+  if (!consume_prefix(name, "-")) return 0;
+  // Until 0.2.0, the suffix was a time such as 20261226T211909Z.
+  std::string digits(name);
+  if (digits.size() == 16 && digits[8] == 'T' && digits[15] == 'Z') digits.erase(15).erase(8, 1);
+  return parse_integer<std::uint64_t>(digits).value_or(0);
 }
 
 /// No single order is reliable: an earlier branch can be continued or renamed, a clock can be

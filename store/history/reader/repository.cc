@@ -17,6 +17,7 @@
 #include "store/history/format/layout_version.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
+#include "store/history/reader/early_history.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -25,6 +26,10 @@ namespace {
 constexpr std::array<std::string_view, 2> kBranchPrefixes{"refs/heads/", "refs/remotes/origin/"};
 
 const char* type_name(git_object_t type) { return git_object_type2string(type); }
+
+ReadCommit stored_commit_reader(const Repository& repository) {
+  return [&repository](const ObjectId& id) { return repository.object(id, GIT_OBJECT_COMMIT); };
+}
 
 /// Rejects the formats that libgit2 cannot read. They are recognised by their files, not by
 /// `config`.
@@ -78,15 +83,8 @@ Result<Repository> Repository::open(const std::string& path, Index index) {
   VXS_TRY(check_git_format(*result.env_, path));
   VXS_TRY(result.refresh());
   result.shallow_at_open_ = result.shallow_;
-  if (const auto head = result.main_head()) {
-    const auto read = [&result](const ObjectId& id, ObjectType type) {
-      // ObjectType uses Git's type numbers.
-      auto bytes = result.object(id, static_cast<git_object_t>(type));
-      return bytes ? std::optional(*std::move(bytes)) : std::nullopt;
-    };
-    const auto supported = check_layout_version(path, *head, read);
-    if (!supported) return with_kind(Error::Kind::kIo, supported.error());
-  }
+  const auto supported = check_readable_layout(path, result.layout_version_);
+  if (!supported) return with_kind(Error::Kind::kIo, supported.error());
   return result;
 }
 
@@ -122,11 +120,25 @@ Result<void> Repository::refresh() const {
   shallow_ = std::move(shallow);
   parts_->clear();
   joined_.reset();
-  return read_periods();
+  VXS_TRY(read_periods());
+  const auto read = [this](const ObjectId& id, ObjectType type) {
+    // ObjectType uses Git's type numbers.
+    auto bytes = object(id, static_cast<git_object_t>(type));
+    return bytes ? std::optional(*std::move(bytes)) : std::nullopt;
+  };
+  if (const auto head = main_head()) layout_version_ = read_layout_version(*head, read);
+  early_ = EarlyHistory::find(refs("refs/").value_or(std::vector<GitRefName>()), layout_version_,
+                              stored_commit_reader(*this));
+  return {};
+}
+
+Result<std::string> Repository::commit(const ObjectId& id) const {
+  return early_ ? early_->read_commit(stored_commit_reader(*this), id)
+                : object(id, GIT_OBJECT_COMMIT);
 }
 
 ReadCommit Repository::commit_reader() const {
-  return [this](const ObjectId& id) { return object(id, GIT_OBJECT_COMMIT); };
+  return [this](const ObjectId& id) { return commit(id); };
 }
 
 Result<void> Repository::read_periods() const {
@@ -171,7 +183,8 @@ Result<ObjectId> Repository::period_before(const ObjectId& commit) const {
 
 std::string Repository::index_file(const ObjectId& newest) const {
   const auto file = index_files_.find(newest);
-  if (file == index_files_.end()) return {};
+  // The daemon indexes the stored commits, whose parents may differ from those of commit().
+  if (file == index_files_.end() || early_) return {};
   return fmt::format("{}/{}/{}", path_, kIndexDirectory, file->second);
 }
 
@@ -212,7 +225,7 @@ Result<ObjectId> Repository::failed_head() const {
     auto head = ref(std::string(prefix).append(kBranchNames[kFailedBranch]));
     if (head || head.error().kind != Error::Kind::kNotFound) return head;
   }
-  return ObjectId{};
+  return early_ ? early_->failed_head() : ObjectId{};
 }
 
 Result<std::vector<GitRefName>> Repository::refs(std::string_view prefix) const {

@@ -28,6 +28,7 @@ struct CompletePart;
 
 namespace vxs::store::reader {
 
+class EarlyHistory;
 struct MissingRange;
 struct TimePosition;
 
@@ -103,6 +104,8 @@ class Repository {
   /// Returns the raw bytes of a commit, tree or blob. Errors: kIo (missing, wrong type or
   /// corrupt).
   [[nodiscard]] Result<std::string> object(const ObjectId& id, git_object_t type) const;
+  /// Returns the raw bytes of a commit, in the current format (early_history.hh). Errors: kIo.
+  [[nodiscard]] Result<std::string> commit(const ObjectId& id) const;
   /// Returns the raw bytes of a tree. The null ID stands for the empty tree.
   [[nodiscard]] Result<std::string> tree(const ObjectId& id) const {
     return id.is_null() ? std::string() : object(id, GIT_OBJECT_TREE);
@@ -142,6 +145,8 @@ class Repository {
   mutable std::optional<JoinedPeriods> joined_;
   std::unique_ptr<Env> env_ = make_posix_env();
   mutable GitOdb odb_;
+  mutable std::string layout_version_;
+  mutable std::shared_ptr<const EarlyHistory> early_;
   mutable std::set<ObjectId> shallow_;
   std::set<ObjectId> shallow_at_open_;
   std::shared_ptr<const CompletePart> complete_part_;

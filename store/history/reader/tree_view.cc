@@ -10,6 +10,7 @@
 #include "store/base/text.hh"
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/git_path.hh"
+#include "store/history/format/layout_version.hh"
 #include "store/history/format/placeholders.hh"
 #include "store/history/format/redaction.hh"
 
@@ -57,6 +58,7 @@ Result<std::string> read_value(const Repository& repository, const ObjectId& blo
   }
   bytes->pop_back();
   if (!is_escaped) return bytes;
+  if (*bytes == kLayout1Omitted) return std::string(kOmitted);
   auto plain = protocol::unescape(*bytes);
   if (!plain)
     return io_error(fmt::format("blob {} contains an invalid escape sequence", blob.hex()));
@@ -133,8 +135,10 @@ Result<std::string> TreeView::value(const HistoryNode& node, bool* is_omitted) c
   if (is_omitted != nullptr) {
     // Check the raw blob: after unescaping, a placeholder such as `<omitted>` looks the same as a
     // value in which a guest wrote that text.
-    *is_omitted =
-        !value || (escaped && repository_->blob(blob).map(is_incomplete_value).value_or(true));
+    const auto is_missing = [](std::string_view text) {
+      return is_incomplete_value(text) || text.starts_with(kLayout1Omitted);
+    };
+    *is_omitted = !value || (escaped && repository_->blob(blob).map(is_missing).value_or(true));
   }
   return value;
 }

@@ -47,7 +47,7 @@ Result<void> HistoryWriter::open() {
 
 Result<void> HistoryWriter::open_parts() {
   // Check the version first, because prepare() deletes files.
-  auto supported = check_layout_version(files_.env(), options_.repository);
+  auto supported = check_layout_version(files_.env(), options_.repository, options_.max_size);
   if (!supported && supported.error().kind != Error::Kind::kDamaged) return supported;
   VXS_TRY(files_.prepare(history_repository_setup(options_.host, options_.version)));
   objects_ = VXS_TRY(ObjectStore::open(options_.repository));

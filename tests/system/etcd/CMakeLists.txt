@@ -9,6 +9,11 @@ vxs_add_test(pool_guide
   PYTHON pool_guide_test.py Guide
   RUNS simulated_host vxenstored-replicate)
 
+# The pool backups that the releases wrote.
+vxs_add_test(released_backups
+  PYTHON ../../integration/samples/pool_backup_test.py
+  RUNS simulated_host vxenstored-copy vxenstored-replicate)
+
 # An administrator's procedures, in known dangerous orders and in random ones.
 function(vxs_procedures_test name)
   vxs_add_test(procedures_${name}

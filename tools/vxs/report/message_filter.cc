@@ -119,7 +119,7 @@ class MessageFilter {
             .base_used = old_.base_used,
             .details = details(old_.domain, old_.details, old_.requests),
             .range = old_.range,
-            .domain_event = keep(domain_event()),
+            .domain_event = keep(domain_event(old_.domain_event)),
             .split = path(old_.split),
             .marker = keep(public_phrases(old_.marker)),
             .gap = old_.gap,
@@ -179,8 +179,8 @@ class MessageFilter {
     return keep(std::move(result));
   }
 
-  std::string domain_event() {
-    if (const auto refusal = store::parse_refusal(old_.domain_event)) {
+  std::string domain_event(std::string_view text) {
+    if (const auto refusal = store::parse_refusal(text)) {
       const bool is_known = refusal->quota.empty() || config::quota_from_name(refusal->quota);
       store::Refusal kept;
       kept.request = public_request(refusal->request);
@@ -191,7 +191,7 @@ class MessageFilter {
       kept.count = refusal->count;
       return store::format_refusal(kept);
     }
-    const auto event = store::DomainEvent::parse(old_.domain_event);
+    const auto event = store::DomainEvent::parse(text);
     if (event.op == store::Op::kUnknown) return "unknown";
     return store::format_domain_event(
         event.op, event.op == store::Op::kShutdown ? public_shutdown_reason(event.detail) : "");
@@ -323,6 +323,8 @@ class MessageFilter {
                             .started_by = process(record.started_by),
                             .first_request = new_.requests.size(),
                             .details = details(record.domain, record.details, requests)});
+    if (record.domain && scope_.has_domain(record.domain->domid, record.seq.value_or(seq_)))
+      new_.records.back().domain_event = keep(domain_event(record.domain_event));
     add_requests(requests);
   }
 

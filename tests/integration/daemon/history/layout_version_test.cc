@@ -1,10 +1,10 @@
-// The daemon refuses a history in an old layout but keeps serving Xenstore.
+// The daemon refuses a history in an unknown layout but keeps serving Xenstore.
 #include <gmock/gmock.h>
 
 #include <filesystem>
 
 #include "tests/support/eventually.hh"
-#include "tests/support/history/layout1_repository.hh"
+#include "tests/support/history/unknown_layout.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -14,12 +14,12 @@ namespace {
 
 namespace fs = std::filesystem;
 
-void expect_old_history_is_refused(bool journal_survives) {
+void expect_unknown_layout_is_refused(bool journal_survives) {
   support::VxenstoredProcess daemon;
   ASSERT_TRUE(daemon.terminate());
   fs::remove_all(daemon.history_dir());
   if (!journal_survives) fs::remove_all(daemon.journal_dir());
-  ASSERT_NO_FATAL_FAILURE(history_test::make_layout1_repository(daemon.history_dir()));
+  ASSERT_NO_FATAL_FAILURE(history_test::make_layout3_repository(daemon.history_dir()));
   const std::string before = history_test::list_files(daemon.history_dir());
 
   daemon.restart();
@@ -27,7 +27,7 @@ void expect_old_history_is_refused(bool journal_survives) {
   EXPECT_EQ(support::write(client, "/a", "1"), "");
   EXPECT_EQ(support::read(client, "/a"), "1");
   EXPECT_TRUE(support::eventually([&] {
-    return daemon.output().find("unsupported history layout version 1") != std::string::npos;
+    return daemon.output().find("unsupported history layout version 3") != std::string::npos;
   })) << daemon.output();
   ASSERT_TRUE(daemon.terminate());
   EXPECT_EQ(history_test::list_files(daemon.history_dir()), before);
@@ -42,9 +42,11 @@ void expect_old_history_is_refused(bool journal_survives) {
   })) << daemon.output();
 }
 
-TEST(LayoutVersion, DaemonServesAndLeavesVersion1Unchanged) { expect_old_history_is_refused(true); }
+TEST(LayoutVersion, DaemonServesAndLeavesVersion3Unchanged) {
+  expect_unknown_layout_is_refused(true);
+}
 
-TEST(LayoutVersion, DaemonDoesNotRecoverFromVersion1) { expect_old_history_is_refused(false); }
+TEST(LayoutVersion, DaemonDoesNotRecoverFromVersion3) { expect_unknown_layout_is_refused(false); }
 
 }  // namespace
 }  // namespace vxs::daemon

@@ -3,7 +3,7 @@
 #include "store/history/format/newest_seq.hh"
 #include "store/history/reader/repository.hh"
 #include "tests/support/history/history_fixture.hh"
-#include "tests/support/history/layout1_repository.hh"
+#include "tests/support/history/unknown_layout.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -20,14 +20,14 @@ TEST_F(LayoutVersionTest, NewRepositoryHasVersion2) {
   EXPECT_TRUE(store::reader::Repository::open(repository));
 }
 
-TEST_F(LayoutVersionTest, Version1IsRefusedAndLeftUnchanged) {
+TEST_F(LayoutVersionTest, Version3IsRefusedAndLeftUnchanged) {
   store::HistoryOptions options;
   options.repository = scratch.path() + "/old.git";
   options.socket = "/run/socket";
-  ASSERT_NO_FATAL_FAILURE(make_layout1_repository(options.repository));
+  ASSERT_NO_FATAL_FAILURE(make_layout3_repository(options.repository));
   const std::string before = list_files(options.repository);
   const auto refusal = testing::AllOf(
-      HasSubstr("unsupported history layout version 1 in " + options.repository),
+      HasSubstr("unsupported history layout version 3 in " + options.repository),
       HasSubstr("expected version 2"), HasSubstr("move it aside and restart vxenstored"));
 
   const auto opened = store::open_history_writer(*env, options);

@@ -7,7 +7,7 @@
 
 #include "store/history/reader/disk_usage.hh"
 #include "tests/support/history/history_fixture.hh"
-#include "tests/support/history/layout1_repository.hh"
+#include "tests/support/history/unknown_layout.hh"
 #include "tests/support/run_vxs.hh"
 
 namespace vxs::history_test {
@@ -102,14 +102,14 @@ TEST(RetentionProjection, UsesTightestLimitAndExcludesPinnedEpochs) {
   EXPECT_EQ(project({.max_size = 800}), std::pair(50.0, Limit::kMaxSize));
 }
 
-TEST_F(VxsRetentionTest, CommandsRefuseLayoutVersion1) {
+TEST_F(VxsRetentionTest, CommandsRefuseLayoutVersion3) {
   repository = scratch.path() + "/old.git";
-  ASSERT_NO_FATAL_FAILURE(make_layout1_repository(repository));
+  ASSERT_NO_FATAL_FAILURE(make_layout3_repository(repository));
   for (const std::vector<std::string>& command :
        {std::vector<std::string>{"log"}, {"status", "--history"}, {"fsck"}}) {
     const test::VxsResult run = vxs(command);
     EXPECT_NE(run.exit_code, 0) << command[0];
-    EXPECT_THAT(run.err, HasSubstr("unsupported history layout version 1")) << command[0];
+    EXPECT_THAT(run.err, HasSubstr("unsupported history layout version 3")) << command[0];
   }
 }
 

@@ -46,7 +46,7 @@ class MessageGenerator {
     while (flip()) {
       message.records.push_back({number(), maybe(time()), maybe(domain()), maybe(number()),
                                  maybe(time()), maybe(number()), maybe(number()), connection(),
-                                 text(), message.requests.size(), details()});
+                                 text(), message.requests.size(), details(), text()});
       add_requests(message);
     }
     message.domain_event = text();

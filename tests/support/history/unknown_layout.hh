@@ -1,4 +1,4 @@
-// A repository in layout version 1, which this build must refuse and leave unchanged.
+// A repository in layout version 3, which this build must refuse and leave unchanged.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -9,14 +9,14 @@
 
 namespace vxs::history_test {
 
-/// Creates a version 1 repository with one commit at `path`. It also contains files that the writer
+/// Creates a version 3 repository with one commit at `path`. It also contains files that the writer
 /// deletes when it opens a supported repository.
-inline void make_layout1_repository(const std::string& path) {
+inline void make_layout3_repository(const std::string& path) {
   const Output output = shell("(set -e; mkdir -m 700 '" + path + "'; cd '" + path + "'" + R"sh(
     export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1 GIT_DEFAULT_REF_FORMAT=files GIT_DIR=.
     umask 077
     git init -q --bare --object-format=sha1 --initial-branch=main
-    meta=$(echo '. 0.0 n0 layout=1' | git hash-object -w --stdin)
+    meta=$(echo '. 0.0 n0 layout=3' | git hash-object -w --stdin)
     tree=$(printf '100644 blob %s\t.meta\n' "$meta" | git mktree)
     commit=$(printf 'daemon: initial tree\n\nSeq: 1\nDomain: daemon\n' |
       git -c user.name=vxenstored -c user.email=vxenstored@host commit-tree "$tree")
