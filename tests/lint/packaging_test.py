@@ -21,8 +21,9 @@ COPYRIGHT = "tools/packaging/debian/copyright"
 OWN = {"LICENSE", COPYRIGHT, "tests/lint/packaging_test.py", "tests/system/web/demo/template.html",
        *(f"tools/vxs/web/third_party/{name}" for name in ("README.md", "bundle", "jsconfig.json"))}
 
-# Archives that tests/system/host/record and the `run` script in that directory create.
-OWN_PATTERNS = ("tests/recordings/*.xz", "tests/integration/daemon/update/releases/*.tar.gz")
+# Archives that tests/system/host/record and the scripts in those directories create.
+OWN_PATTERNS = ("tests/recordings/*.xz", "tests/integration/daemon/update/releases/*.tar.gz",
+                "tests/integration/samples/*.tar.xz")
 
 NOTICE = re.compile(
     r"copyright\s+(\(c\)|©|\d{4})|©\s*\d{4}|spdx-(license|filecopyright)|@license|licensed under the"

@@ -27,6 +27,8 @@ FIXTURES = {
 }
 # These files act on stubs or on machines that have their own namespaces, or start the daemon by a hot swap.
 OWN_FIXTURES = {
+    "integration/samples/host_sample.py": {"Daemon"},  # 0.1.0 and 0.2.0 start differently
+    "integration/samples/samples_test.py": {"Daemon"},  # for a daemon that must not start
     "integration/tools/packaging/enable_test.py": {"Daemon"},
     "integration/tools/vxs/unrecorded_start_test.py": {"Daemon"},
     "mutants/workspace.py": {"Daemon"},  # the linker has an option of the same name
