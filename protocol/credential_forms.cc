@@ -14,6 +14,10 @@ constexpr std::string_view kBlanks = " \t";
 constexpr std::string_view kSpaces{" \t\r\n\0", 5};
 constexpr std::string_view kDigits = "0123456789";
 
+bool is_word_in_lower_case(std::string_view text) {
+  return std::ranges::none_of(text, [](char c) { return c != lower(c) || is_digit(c); });
+}
+
 /// Finds the values whose names denote a credential. A search that finds no credential ends within
 /// the next two words, and the scan resumes after each credential, so the time is linear.
 class FieldScanner : private Text {
@@ -69,8 +73,20 @@ class FieldScanner : private Text {
     if (name().starts_with('-')) return argument(is_quoted && at(sign) == ',' ? sign + 1 : after);
     const bool is_whole_string = (is_quoted && is_quote(before(name_.begin))) ||
                                  (before(name_.begin) == '>' && at(name_.end) == '<');
-    if (is_whole_string && denotes_credential(name(), NameUse::kField)) label_end_ = name_.end;
+    if (is_whole_string && denotes_credential(name(), NameUse::kField)) {
+      label_end_ = name_.end;
+      if (const auto value = paired_value(sign)) return value;
+    }
     return is_one_of(at(name_.end), kBlanks) ? value_in_prose(sign) : std::nullopt;
+  }
+
+  /// Matches `["name", "value"]` and `('name', 'value')`, but not a longer list of names.
+  [[nodiscard]] std::optional<Span> paired_value(std::size_t comma) const {
+    if (at(comma) != ',' || !is_one_of(before(skip_back(name_.begin, "\\\"' ")), "[("))
+      return std::nullopt;
+    const std::size_t begin = skip(comma + 1, kSpaces);
+    const auto value = is_setting(begin) ? std::nullopt : quoted(begin);
+    return value && is_one_of(at(skip(value->end, "\\\"' ")), "])") ? value : std::nullopt;
   }
 
   /// Matches `name=value`, `name = value` and `'name' => 'value'`.
@@ -78,7 +94,8 @@ class FieldScanner : private Text {
     if (!(is_credential() || is_query_credential()) || is_padding(sign)) return std::nullopt;
     if (is_spaced) return field(skip(sign + (at(sign + 1) == '>' ? 2 : 1), kBlanks), false);
     const std::size_t begin = sign + 1;
-    if (is_one_of(at(begin), kSpaces) || is_setting(begin)) return std::nullopt;
+    if (is_one_of(at(begin), kSpaces) || is_setting(begin) || is_count_or_path(begin))
+      return std::nullopt;
     if (const auto string = quoted(begin)) {
       const char next = at(skip(string->end, "\\") + 1);
       if (is_one_of(next, kSpaces) || is_one_of(next, ",;/>")) return string;
@@ -113,7 +130,14 @@ class FieldScanner : private Text {
 
   /// Matches `"name": value`.
   [[nodiscard]] std::optional<Span> member_value(std::size_t i) const {
-    return is_credential() ? field(skip(i, kSpaces), true) : std::nullopt;
+    const std::size_t begin = skip(i, kSpaces);
+    // Docker's configuration has the user and the password in "auth", in base64.
+    constexpr std::size_t kMinLoginBytes = 12;
+    const std::size_t text = skip(begin, "\\\"");
+    const bool is_login = name() == "auth" && text > begin &&
+                          end_of_name(text) - text >= kMinLoginBytes &&
+                          !is_word_in_lower_case(slice({text, end_of_name(text)}));
+    return is_login || is_credential() ? field(begin, true) : std::nullopt;
   }
 
   /// Matches `name: value` and `name:value`. Error messages and addresses have this form too.
@@ -124,13 +148,17 @@ class FieldScanner : private Text {
     const bool starts_line = item == 0 || is_line_end(before(item));
     const bool starts_item = starts_line || is_one_of(before(item), ",;{(|\"'\\");
     const bool is_switch = before(name_.begin) == '/' && before(name_.begin - 1) == ' ';
-    if (!starts_item && !is_switch && !is_one_of(before(name_.begin), kBlanks)) return std::nullopt;
+    // cloud-init reads its configuration from the kernel's command line, after "cc:".
+    const bool is_cloud_init = before(name_.begin) == ':' && name_before(name_.begin - 1) == "cc";
+    if (!starts_item && !is_switch && !is_cloud_init && !is_one_of(before(name_.begin), kBlanks))
+      return std::nullopt;
     if (!is_one_of(at(i), kSpaces)) {
       const bool is_address = at(i) == '/' || name().find('.') != kNone || is_port_number(i);
       return !is_address && is_credential() ? field(i, false) : std::nullopt;
     }
     if (!is_credential()) return std::nullopt;
     const std::size_t begin = skip(i, kBlanks);
+    if (is_error_message(begin)) return std::nullopt;
     // In the middle of a sentence, the cause of an error is as likely as a value.
     if (!starts_item && !is_word(name(), "authorization") && !is_quote(at(begin))) {
       const std::size_t end = end_of_word(begin);
@@ -261,6 +289,37 @@ class FieldScanner : private Text {
     return word.size() >= kMinBytes && !is_one_of(word[0], "/-(") &&
            (!is_option(i) || word.ends_with('=')) && std::ranges::any_of(word, is_letter) &&
            std::ranges::any_of(word, is_digit);
+  }
+
+  /// True if the line from `i` is a short text of several words that reports a failure, as in
+  /// "passwd: Authentication token manipulation error".
+  [[nodiscard]] bool is_error_message(std::size_t i) const noexcept {
+    static constexpr auto kFailures = std::to_array<std::string_view>(
+        {"error", "failed", "failure", "denied", "invalid", "cannot", "unable", "missing",
+         "expired", "incorrect", "refused", "rejected", "unchanged"});
+    constexpr std::size_t kMaxWords = 24;
+    if (is_quote(at(i))) return false;
+    std::size_t words = 0;
+    bool has_failure = false;
+    for (; !is_line_end(at(i)); i = skip(end_of_word(i), kBlanks)) {
+      if (++words > kMaxWords || is_random(i)) return false;
+      const std::string_view word = slice({i, std::max(i, skip_back(end_of_word(i), ",.:;!"))});
+      has_failure = has_failure || std::ranges::any_of(kFailures, [word](auto failure) {
+                      return is_word(word, failure);
+                    });
+    }
+    return has_failure && words > 1;
+  }
+
+  /// True if the value at `i` is a count, or the location of a file: `pass=12`, `PWD=/root`.
+  [[nodiscard]] bool is_count_or_path(std::size_t i) const noexcept {
+    static constexpr auto kDirectories = std::to_array<std::string_view>(
+        {"boot", "dev", "etc", "home", "mnt", "opt", "root", "run", "srv", "tmp", "usr", "var"});
+    const bool is_path = at(i) == '/';
+    const std::size_t end = is_path ? end_of_name(i + 1) : skip(i, kDigits);
+    if (!is_path) return end > i && end - i <= 2 && is_one_of(at(end), kSpaces);
+    return std::ranges::count(kDirectories, slice({i + 1, end})) != 0 &&
+           (at(end) == '/' || is_one_of(at(end), kSpaces));
   }
 
   /// True if the value at `i` only turns a feature on or off: `"password": null`.

@@ -44,7 +44,7 @@ const std::array<WordGroup, 16> kWordGroups{{
     {Match::kEnding, kInBasic | kInDisks, {"pass", "pwd", "psk"}},
     {Match::kEnding, kInBasic | kInProse, {"pw"}},
     {Match::kEnding, kInBasic, {"creds"}},
-    {Match::kEnding, kInNames, {"pwhash", "passhash", "pswd"}},
+    {Match::kEnding, kInNames, {"pwhash", "passhash", "pswd", "regcode"}},
     {Match::kWord, kInBasic | kInProse, {"bearer"}},
     {Match::kWord,
      kInBasic,

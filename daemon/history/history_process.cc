@@ -234,6 +234,7 @@ void HistoryProcess::start() {
   follow.set_gap_cause_until(start_info_.gap_cause_until);
   follow.set_imported_seq(start_info_.imported_seq);
   follow.set_skip_pending(skip_pending_);
+  follow.set_added_rules(added_rules_);
 
   auto child = deps_.state_directory(is_directory_suspect_).and_then([&](int directory) {
     is_directory_suspect_ = false;
@@ -356,6 +357,8 @@ void HistoryProcess::handle_progress(const pb::Progress& progress) {
       start_info_.gap_cause = store::LossCause::kReplaced;  // This repository has these records.
       start_info_.gap_cause_until = durable_seq();
     }
+    // The members of an HA store share their rules through etcd.
+    if (!deps_.config.ha_store) added_rules_ = progress.added_rules();
     status_.commits = progress.commits();
     status_.packs = progress.packs();
     status_.over_quota_domains.clear();

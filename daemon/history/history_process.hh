@@ -208,6 +208,7 @@ class HistoryProcess {
   std::optional<Seq> awaited_seq_;
   bool is_paused_ = false;
   std::vector<std::string> shared_rules_;
+  std::string added_rules_;                    ///< See Follow.added_rules.
   std::vector<std::string> configured_rules_;  ///< Includes the shared rules.
   /// The configured redaction rules, followed by the removed ones that still apply.
   std::vector<std::string> active_rules_;

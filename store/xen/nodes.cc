@@ -84,11 +84,12 @@ bool holds_domid(std::string_view path) noexcept {
 
 bool is_provisioning_node(std::string_view path) noexcept {
   static constexpr auto kSubtrees = std::to_array<std::string_view>({
-      "vm-data",               // XAPI's xenstore-data: Xen Orchestra, CloudStack, OpenStack
       "data/host",             // requests to OpenStack's guest agent
       "control/batcmd",        // scripts for XenServer's Windows agent, and their output
       "control/oracle-vmapi",  // the messages of Oracle VM's guest agent
   });
+  // XAPI's xenstore-data, which Xen Orchestra, CloudStack and OpenStack use, and any copy of it.
+  if (path.ends_with("/vm-data") || path.find("/vm-data/") != std::string_view::npos) return true;
   return consume_domain_path(path) && std::ranges::any_of(kSubtrees, [path](auto subtree) {
            return path.starts_with(subtree) &&
                   (path.size() == subtree.size() || path[subtree.size()] == '/');

@@ -47,6 +47,8 @@ constexpr std::uint64_t kGitBytesPerHeapByte = 2;
 constexpr std::uint64_t kResumeMarginBytes = 4U << 20U;
 /// The end of recording leaves this much for other programs, or half of the free space if less.
 constexpr std::uint64_t kEndingKeepFreeMib = 16;
+/// Leaves room for the other fields of a message.
+constexpr std::size_t kMaxReportedRuleBytes = 64U << 10U;
 /// Further repairs without a successful write count as a failure.
 constexpr unsigned kMaxImmediateRepairs = 3;
 constexpr int kRecordsPerBatch = 512;
@@ -67,6 +69,7 @@ store::HistoryOptions writer_options(const pb::Task& task) {
   }
   options.max_age_seconds = follow.max_age_seconds();
   options.record_watches = true;
+  options.added_rules = follow.added_rules();
   return options;
 }
 
@@ -310,6 +313,9 @@ void Follower::report_progress(store::HistoryWriter& writer) {
   const store::HistoryStats stats = writer.stats();
   progress_.set_durable_seq(writer.durable_seq());
   progress_.set_is_resynchronised(resync_from_ == 0);
+  const std::string_view rules = writer.added_rules().substr(0, kMaxReportedRuleBytes);
+  options_.added_rules = rules.substr(0, rules.rfind('\n') + 1);
+  progress_.set_added_rules(options_.added_rules);
   progress_.set_commits(stats.commits);
   progress_.set_packs(stats.packs);
   progress_.mutable_over_quota_domains()->Assign(stats.over_quota_domains.begin(),
@@ -628,9 +634,10 @@ bool Follower::run_writer() {
       state.has_last_seq() && (*writer)->durable_seq() > state.last_seq()) {
     // If the journal overtakes the repository, its records still do not apply to that tree.
     skip_reason_ = LossCause::kOtherState;
-    return fail(Error{
-        .message = fmt::format("{} ends at #{}, but the store is at #{}; move the repository aside",
-                               options_.repository, (*writer)->durable_seq(), state.last_seq())});
+    return fail(Error{.message = fmt::format("{} ends at #{}, but the store is at #{}; reboot to "
+                                             "continue it, or move the repository aside",
+                                             options_.repository, (*writer)->durable_seq(),
+                                             state.last_seq())});
   }
   report_progress(**writer);
   (void)store::save_file_system_size(*env_, options_.repository);

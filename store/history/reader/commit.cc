@@ -87,12 +87,15 @@ std::string format_boundary_snapshot(const CommitHead& boundary, const ParsedCom
   return format_replacement(stored, parents, message);
 }
 
-/// Returns the gap commit `stored`, with the part of the gap that is left after `before`.
+/// Returns `stored` with the first parent `before`, and with the part of its gap that is left.
 std::string format_narrowed_gap(const ParsedCommit& stored, const CommitHead& before) {
   CommitMessage message = CommitMessage::parse_strict(stored.message);
   if (message.gap) message.gap->first = std::min(before.seq + 1, message.gap->last);
+  if (message.gap && message.is_reset() && before.seq >= message.gap->last) message.gap.reset();
   message.missing_changes.reset();
-  return format_replacement(stored, {&before.id, 1}, message);
+  std::vector<ObjectId> parents = stored.parents;
+  parents.front() = before.id;
+  return format_replacement(stored, parents, message);
 }
 
 /// Returns the value of a node as a `Request:` line shows it, or "" if there is no such node.
@@ -236,7 +239,7 @@ Result<std::string> read_commit_text(const Repository& repository, const ObjectI
   if (!stored) return text;
   std::optional<CommitHead> before;
   const bool is_start = stored->parents.empty() || shallow.contains(id);
-  if (repository.has_periods() && (is_start || gap_trailer(stored->message))) {
+  if (repository.has_periods() && (is_start || may_end_gap(*stored))) {
     if (const ObjectId end = VXS_TRY(repository.period_before(id)); !end.is_null()) {
       const std::string end_text = VXS_TRY(repository.object(end, GIT_OBJECT_COMMIT));
       before = VXS_TRY(parse_commit_head(end, end_text));

@@ -109,8 +109,10 @@ Result<HistoryUsage> measure_history(const std::string& path, std::int64_t now_u
   RepositoryFiles files(*env, path, false);
   const auto epochs = VXS_TRY(read_epochs(files));
   if (epochs.empty()) {
-    return not_found(fmt::format(
-        "cannot find the epochs of {}: it is a clone, or the daemon has not opened it yet", path));
+    return not_found(
+        fmt::format("cannot find the epochs of {}: it is a clone, or no daemon of version 0.3.0 or "
+                    "later has opened it",
+                    path));
   }
   HistoryUsage usage{.epochs = epoch_periods(epochs, now_us)};
   VXS_TRY(add_file_sizes(files, "objects/pack", usage));

@@ -19,18 +19,20 @@ struct ChainLink {
   std::vector<ObjectId> parents;
   Seq seq = 0;
   std::int64_t time = 0;
-  bool ends_gap = false;
+  std::optional<std::int64_t> time_us;
+  bool may_end_gap = false;
 };
 
 Result<ChainLink> read_link(const ReadCommit& read, const ObjectId& id) {
   const std::string text = VXS_TRY(read(id));
-  auto commit = store::parse_commit(text);
+  const auto commit = store::parse_commit(text);
   if (!commit) return io_error("cannot parse commit " + id.hex());
   return ChainLink{.id = id,
-                   .parents = std::move(commit->parents),
+                   .parents = commit->parents,
                    .seq = newest_seq_trailer(commit->message),
                    .time = commit->committer_time,
-                   .ends_gap = gap_trailer(commit->message).has_value()};
+                   .time_us = time_trailer(commit->message),
+                   .may_end_gap = may_end_gap(*commit)};
 }
 
 /// Returns 1 for "main" and 2 for "main-2", or 0 if `name` is not a period of `branch`.
@@ -116,32 +118,60 @@ class PeriodJoiner {
     return base ? leads_to(main, *base) : false;
   }
 
-  /// Returns true if `period` holds changes that are missing directly before `commit`.
-  [[nodiscard]] Result<bool> precedes(const Period& period, const ChainLink& commit) const {
-    if (period.seq > commit.seq) return false;
-    if (is_start(commit)) return period.seq < commit.seq || period.end_time <= commit.time;
-    if (!commit.ends_gap) return false;
+  /// Returns true if the commit `end` of another period is missing directly before `commit`.
+  [[nodiscard]] Result<bool> precedes(const ChainLink& end, const ChainLink& commit) const {
+    if (end.seq > commit.seq || (end.seq == commit.seq && end.time > commit.time)) return false;
+    if (VXS_TRY(leads_to(end.id, commit))) return false;  // That would be a cycle.
+    if (is_start(commit)) return true;
     // The host has continued from an older backup, so the archive has a part of the gap.
     const ChainLink parent = VXS_TRY(read_link(read_, commit.parents.front()));
-    return period.seq > parent.seq ? leads_to(period.ref.target, parent) : false;
+    return end.seq > parent.seq ? leads_to(end.id, parent) : false;
+  }
+
+  /// A period that the chain has not reached yet.
+  struct Candidate {
+    Period period;
+    ChainLink end;
+    /// The chain has its last record too, because the daemon has written it again from the journal.
+    bool is_repeated = false;
+  };
+
+  Result<void> join_before(const ChainLink& commit, std::vector<Candidate>& candidates) {
+    for (Candidate& candidate : candidates) {
+      while (candidate.is_repeated && candidate.end.seq >= commit.seq) {
+        auto earlier = VXS_TRY(previous(candidate.end));
+        if (!earlier) break;
+        candidate.end = *std::move(earlier);
+      }
+      if (!VXS_TRY(precedes(candidate.end, commit))) continue;
+      joined_.parents[commit.id] = candidate.end.id;
+      break;
+    }
+    return {};
   }
 
   /// Follows the chain from the first period until it has met all others. Returns the remainder.
   Result<std::vector<Period>> join(std::span<const Period> periods) {
-    std::vector<Period> remaining(periods.begin(), periods.end());
-    std::optional<ChainLink> commit = VXS_TRY(read_link(read_, periods.front().ref.target));
-    while (commit) {
-      std::erase_if(remaining, [&](const Period& next) { return next.ref.target == commit->id; });
-      if (remaining.empty()) break;
-      for (const Period& period : remaining) {
-        if (!VXS_TRY(precedes(period, *commit))) continue;
-        if (VXS_TRY(leads_to(period.ref.target, *commit))) continue;  // That would be a cycle.
-        joined_.parents[commit->id] = period.ref.target;
-        break;
+    std::vector<Candidate> candidates;
+    for (const Period& period : periods) {
+      ChainLink end = VXS_TRY(read_link(read_, period.ref.target));
+      candidates.push_back({period, std::move(end)});
+    }
+    for (std::optional commit = candidates.front().end; commit;) {
+      std::erase_if(candidates, [&](const Candidate& each) { return each.end.id == commit->id; });
+      if (candidates.empty()) break;
+      for (Candidate& each : candidates) {
+        if (each.end.seq == commit->seq && each.end.time_us == commit->time_us)
+          each.is_repeated = true;
       }
+      if (is_start(*commit) || commit->may_end_gap) VXS_TRY(join_before(*commit, candidates));
       commit = VXS_TRY(previous(*commit));
     }
-    return remaining;
+    std::vector<Period> separate;
+    for (const Candidate& each : candidates) {
+      if (!each.is_repeated) separate.push_back(each.period);
+    }
+    return separate;
   }
 
   const std::set<ObjectId>& shallow_;
@@ -150,6 +180,12 @@ class PeriodJoiner {
 };
 
 }  // namespace
+
+bool may_end_gap(const ParsedCommit& commit) {
+  // The branch `failed`, whose commits have the empty tree, does not mark its gaps.
+  return commit.message.starts_with(kResetTag) || gap_trailer(commit.message) ||
+         commit.tree == ObjectHasher().hash(ObjectType::kTree, "");
+}
 
 Result<Periods> list_periods(const std::vector<GitRefName>& refs, const ReadCommit& read) {
   Periods periods;

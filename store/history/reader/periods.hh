@@ -20,6 +20,7 @@
 
 #include "store/base/result.hh"
 #include "store/history/format/epochs.hh"
+#include "store/history/git/commit_object.hh"
 #include "store/history/git/object_id.hh"
 
 namespace vxs::store::reader {
@@ -51,6 +52,9 @@ using ReadCommit = std::function<Result<std::string>(const ObjectId&)>;
 /// The result is empty if no name has a suffix. Errors: those of `read`, and kIo.
 [[nodiscard]] Result<Periods> list_periods(const std::vector<GitRefName>& refs,
                                            const ReadCommit& read);
+
+/// Returns true if changes may be missing between `commit` and its first parent.
+[[nodiscard]] bool may_end_gap(const ParsedCommit& commit);
 
 struct JoinedPeriods {
   std::string main_ref;                  ///< The newest period of the chain.

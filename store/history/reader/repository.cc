@@ -160,7 +160,7 @@ Result<void> Repository::select_period(const std::string& name) {
   if (names.empty()) names.emplace_back(kBranchNames[kMainBranch]);
   if (std::ranges::count(names, name) == 0) {
     return not_found(fmt::format("cannot find the branch '{}' in {}", name, path_),
-                     fmt::format("use {}", fmt::join(names, " or ")));
+                     fmt::format("use one of {}", fmt::join(names, ", ")));
   }
   selected_period_ = name;
   joined_.reset();

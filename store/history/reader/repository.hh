@@ -81,7 +81,7 @@ class Repository {
   /// Returns true if this is an archive that has continued on another branch.
   [[nodiscard]] bool has_periods() const noexcept { return !periods_[kMainBranch].empty(); }
   /// Returns the end of the period that precedes `commit`, or the null ID. The first call may read
-  /// most commits, so use it only for a commit that lacks its parent or ends a gap. Errors: kIo.
+  /// most commits, so use it only for a commit that lacks its parent or may end a gap. Errors: kIo.
   [[nodiscard]] Result<ObjectId> period_before(const ObjectId& commit) const;
   /// Returns false if the chain has no boundary (boundary.hh).
   [[nodiscard]] bool may_have_boundaries() const noexcept {

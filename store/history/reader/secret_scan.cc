@@ -192,7 +192,10 @@ class PackSecretScan {
 
   /// Returns true if the visible part of a truncated value has an unmasked credential.
   [[nodiscard]] bool starts_with_general_credential(std::string_view text) const {
-    const std::string_view visible = text.substr(0, text.size() - kEllipsis.size());
+    std::string_view visible = text.substr(0, text.size() - kEllipsis.size());
+    // The text that ends a masked credential may have been cut off.
+    if (const std::size_t mask = visible.find(kRedacted); mask != std::string_view::npos)
+      visible = visible.substr(0, mask + kRedacted.size());
     const auto shows = [](std::string_view displayed) {
       return protocol::mask_displayed_credentials(displayed, protocol::kGeneralForms) != displayed;
     };

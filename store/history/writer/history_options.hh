@@ -62,6 +62,8 @@ struct HistoryOptions {
   const std::atomic<bool>* stopping = nullptr;
   /// Redaction rules (redaction.hh): path globs, or protocol::kCredentialsRule.
   std::vector<std::string> redact{};
+  /// HistoryWriter::added_rules() of an earlier writer, in case this repository lacks some.
+  std::string added_rules{};
   /// Whether to write the watch log. Set it only if the records include all changes to watches.
   bool record_watches = false;
 };

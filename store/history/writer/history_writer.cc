@@ -65,7 +65,7 @@ Result<void> HistoryWriter::open_parts() {
   VXS_TRY(repair_->check_files());
   write_socket_file();
   redaction_rules_.configure(options_.redact);
-  VXS_TRY(redaction_rules_.open());
+  VXS_TRY(redaction_rules_.open(options_.added_rules));
   VXS_TRY(compactor_->open());
   VXS_TRY(epochs_->open());
   VXS_TRY(repair_->run());

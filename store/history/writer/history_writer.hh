@@ -76,6 +76,8 @@ class HistoryWriter {
   /// Durably adds redaction rules, publishes, and starts an epoch that holds no matching value. The
   /// earlier epochs still do; see drop_epochs(). Errors: kRejected (nothing has changed), kIo.
   [[nodiscard]] Result<void> add_redaction_rules(std::span<const std::string> rules);
+  /// Returns the rules that have been added, one per line.
+  [[nodiscard]] std::string_view added_rules() const noexcept { return redaction_rules_.added(); }
   /// Deletes epochs with their pins and index files, and any copies that `git gc` has made. Ignores
   /// those that no longer exist. Errors: kRejected (an epoch has not ended), kIo.
   [[nodiscard]] Result<void> drop_epochs(const std::set<EpochNumber>& numbers);

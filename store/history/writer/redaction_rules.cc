@@ -7,9 +7,20 @@
 #include "store/base/text.hh"
 
 namespace vxs::store {
+namespace {
 
-Result<void> RedactionRules::open() {
-  added_ = VXS_TRY(files_.read_state(kFile));
+void append_new_rule(std::string& text, std::string_view rule) {
+  const std::string line = std::string(rule) + '\n';
+  if (('\n' + text).find('\n' + line) == std::string::npos) text += line;
+}
+
+}  // namespace
+
+Result<void> RedactionRules::open(std::string_view inherited) {
+  const std::string stored = VXS_TRY(files_.read_state(kFile));
+  added_ = stored;
+  for (const std::string_view rule : split_lines(inherited)) append_new_rule(added_, rule);
+  if (added_ != stored) (void)files_.write_state(kFile, added_);  // They apply even on a full disk.
   configure(configured_);
   return {};
 }
@@ -29,7 +40,7 @@ Result<void> RedactionRules::add(std::span<const std::string> rules) {
                       "': expected an absolute path, in which * matches within a component and ** "
                       "matches any number of components");
     }
-    if (('\n' + text).find('\n' + rule + '\n') == std::string::npos) text += rule + '\n';
+    append_new_rule(text, rule);
   }
   VXS_TRY(files_.write_state(kFile, text));
   return open();

@@ -21,8 +21,9 @@ class RedactionRules {
   /// `files` must outlive this object.
   explicit RedactionRules(RepositoryFiles& files) : files_(files) {}
 
-  /// Loads the added rules. Error: kIo.
-  [[nodiscard]] Result<void> open();
+  /// Loads the added rules, and includes those in `inherited`, an earlier added(). Error: kIo.
+  [[nodiscard]] Result<void> open(std::string_view inherited = {});
+  [[nodiscard]] std::string_view added() const noexcept { return added_; }
   /// Replaces the configured rules.
   void configure(std::vector<std::string> rules);
   /// Durably adds rules. Errors: kRejected (nothing has changed), kIo.

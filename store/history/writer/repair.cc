@@ -69,7 +69,7 @@ Result<void> report_finding(RepositoryFiles& files, std::vector<std::string>& wa
 }
 
 std::string describe_loss(const CompletePart& part) {
-  std::string text = "packs are missing, as in a copy of a live history";
+  std::string text = "packs are missing, which is normal for a restored copy of a live history";
   for (const MissingPeriod& period : part.lost_periods)
     text += fmt::format("; lost #{}..#{}", period.first, period.last);
   if (!part.lacks_newest) return text;

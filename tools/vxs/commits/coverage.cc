@@ -27,7 +27,7 @@ Result<QueryLimits> find_query_limits(const reader::Repository& repository,
     const auto failed = VXS_TRY(repository.failed_head());
     if (searched.source == reader::LogSource::kFailed) branch = failed;
     limits.omitted = VXS_TRY(reader::find_omitted_attempts(repository, searched));
-    if (failed.is_null() && !repository.shallow().empty() &&
+    if (failed.is_null() && !repository.shallow().empty() && !repository.has_periods() &&
         !std::filesystem::exists(repository.path() + "/vxenstored")) {
       // `git clone --depth` copies only `main` by default.
       if (!is_report(repository)) {

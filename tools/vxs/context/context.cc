@@ -64,7 +64,7 @@ void note_ambiguous_time(const Context& context, const reader::TimePosition& pos
 
 void note_separate_period(const Context& context, const reader::Period& period) {
   const std::string message = fmt::format(
-      "this archive also has a history with other sequence numbers, which ends at {}; to query it, "
+      "this archive also has a separate history, which ends at {}; to query it, "
       "use '--branch {}'",
       reader::format_local_time(period.end_time * kSecondUs), period.name);
   print_error("note: " + message);

@@ -141,9 +141,37 @@ class ArchivePeriods(unittest.TestCase):
         shutil.rmtree(host.history)
         backup.rename(host.history)
         host.boot()
-        self.record("new", conflicts=False)
+        self.record("new")
         self.assertIn("main-2", self.branches())
-        self.assertNotIn("--branch", self.expect(["one", "two", "new"], failed=["one", "two"]))
+        self.assertNotIn("--branch", self.expect(["one", "two", "new"]))
+
+    def test_joins_a_backup_from_an_earlier_boot(self):
+        host, backup = self.host, self.host.dir / "backup.git"
+        self.record("one")
+        run("cp", "-a", host.history, backup)
+        self.record("two")
+        host.shut_down()
+        host.boot()
+        self.record("three")
+        run("mv", "-T", "--backup=numbered", backup, host.history)
+        host.write("/restored", "yes")
+        host.wait_for(lambda _: host.vxs("read", "/restored", check=False).stdout, "the history continues")
+        self.record("new")
+        self.assertIn("main-2", self.branches())
+        self.assertNotIn("--branch", self.expect(["one", "two", "three", "new"]))
+
+    def test_joins_a_backup_on_a_reinstalled_host(self):
+        host, backup = self.host, self.host.dir / "backup.git"
+        self.record("one")
+        run("cp", "-a", host.history, backup)
+        self.record("two")
+        self.reinstall()
+        host.shut_down()
+        shutil.rmtree(host.history)
+        backup.rename(host.history)
+        host.boot()
+        self.record("new")
+        self.assertNotIn("--branch", self.expect(["one", "two", "new"]))
 
     def test_names_the_history_from_before_a_reinstallation(self):
         self.record("one")
@@ -161,7 +189,7 @@ class ArchivePeriods(unittest.TestCase):
         self.host.boot()
         self.record("end")
         self.assertIn("--branch main-2", self.expect(["new", "end"], failed=["end"]))
-        self.assertIn("main-3 or main-2 or main", self.vxs("--branch", "main-4", "log", statuses=(1,)).stderr)
+        self.assertIn("main-3, main-2, main", self.vxs("--branch", "main-4", "log", statuses=(1,)).stderr)
 
     def test_a_renamed_branch_stays_the_head(self):
         for value in "one", "two", "new":

@@ -149,12 +149,18 @@ class OutputTest(unittest.TestCase):
         vxs("status")
         self.check_other_host()
         (repository / "shallow").write_text(vxs("show", "HEAD~20")[0]["commit"] + "\n")
+        self.assertEqual(vxs("log")[-1]["schema"], "search_note/v1")  # The list of epochs contradicts that.
+        lists = {path: path.read_bytes() for path in repository.glob("vxenstored/epochs*")}
+        for path in lists:
+            path.unlink()
         for query in (["log"], ["blame", "/local"], ["vms"]):
             self.assertEqual(vxs(*query)[-1]["schema"], "missing/v1")
         (repository / "vxenstored/missing").write_text("max-size 1 1000000 0 0 0\n")
         self.assertEqual(vxs("log")[-1]["schema"], "expired/v1")
-        vxs("status", "--history")
         self.assertEqual(vxs("fsck")[-1]["problem_count"], 0)
+        for path, contents in lists.items():
+            path.write_bytes(contents)
+        vxs("status", "--history")
         (repository / "vxenstored/pending-watches").write_text("corrupt")
         self.assertEqual(vxs("watches", "--trust-index")[-1]["schema"], "watch_note/v1")
         git = ["git", "--git-dir", repository, "-c", "user.name=a", "-c", "user.email=a@b"]

@@ -19,6 +19,9 @@ SECRETS = {
     f"{HOME}/bios-strings/oem-1": f"io.systemd.credential:a={SECRET}",
     f"{HOME}/data/vpn-key": SECRET,
     "/vm/1/image/cmdline": f"root=/dev/xvda rootpw={SECRET} quiet",
+    "/vm/1/vm-data/boot": SECRET,
+    "/tool/app/pem": f"-----BEGIN OPENSSH PRIVATE KEY-----\n{SECRET}\n-----END OPENSSH PRIVATE KEY-----",
+    "/tool/app/xml": f"<AdministratorPassword><Value>{SECRET}</Value></AdministratorPassword>",
     "/tool/app/early": f"rootpw={SECRET}{PADDING}",
     "/tool/app/late": f"{PADDING} password={SECRET}",
     "/tool/app/json": f'{{"password":"{SECRET}"}}',
@@ -81,6 +84,16 @@ class XenHost(unittest.TestCase):
         host.vxs("redact", "--yes")
         self.assert_clean(host)
         self.assertEqual(host.client.call(Type.READ, "/tool/app/url"), SECRETS["/tool/app/url"])
+
+    def test_rules_outlast_the_restore_of_an_older_backup(self):
+        host = self.start()
+        run("cp", "-a", host.history, host.dir / "backup.git")
+        host.vxs("redact", "--yes", "/tool/licence")
+        run("mv", "-T", "--backup=numbered", host.dir / "backup.git", host.history)
+        host.write("/tool/licence", SECRET)
+        host.wait_for(lambda _: host.vxs("read", "/tool/licence", check=False).stdout, "the history continues")
+        self.assertNotIn(SECRET, objects(host.history))
+        self.assertIn("/tool/licence\n", (host.history / "vxenstored/redact-rules").read_text())
 
     def test_restore_keeps_hidden_values(self):
         host = self.enterContext(SimulatedHost())
