@@ -161,6 +161,7 @@ class OutputTest(unittest.TestCase):
         for path, contents in lists.items():
             path.write_bytes(contents)
         vxs("status", "--history")
+        (repository / "shallow").unlink()
         (repository / "vxenstored/pending-watches").write_text("corrupt")
         self.assertEqual(vxs("watches", "--trust-index")[-1]["schema"], "watch_note/v1")
         git = ["git", "--git-dir", repository, "-c", "user.name=a", "-c", "user.email=a@b"]
