@@ -95,7 +95,7 @@ vxs_library(vxs_replication_grpc
     grpc/tcp_listener.cc
     grpc/tls.cc
     grpc/tunnel.cc
-  LINK vxs_replication gRPC::grpc++ OpenSSL::SSL)
+  LINK vxs_replication gRPC::grpc++ OpenSSL::SSL PkgConfig::libcurl)
 vxs_protobuf_sources(vxs_replication_grpc GRPC grpc/etcd.proto grpc/tunnel.proto)
 
 vxs_executable(vxenstored-replicate

@@ -16,6 +16,8 @@ constexpr Time kMaxFailureBackoff = std::chrono::seconds(5);
 constexpr Time kFailureMemory = std::chrono::minutes(1);
 /// Limits how often the leadership moves if no member can reach any other.
 constexpr Time kUnreachableMemory = std::chrono::minutes(10);
+/// The approximate space in etcd for one revision of the leader key.
+constexpr std::uint64_t kLeaderKeyCost = 400;
 
 }  // namespace
 
@@ -197,7 +199,7 @@ void Leader::resume(Time now, const Page& page) {
 Action Leader::act(Uploading& uploading, Time now) {
   Batch batch = *uploading.upload.next(now, true);
   if (!uploading.upload.error().empty()) return step_down_at_once(now, uploading.upload.error());
-  if (batch.is_complete) return send_as_serving(std::move(batch));
+  if (batch.is_complete) return send_as_serving(std::move(batch), now);
   LeaderKey next = next_key(key().state, batch.seq);
   return send(std::move(next), std::move(batch));
 }
@@ -218,15 +220,19 @@ Action Leader::act(Serving& serving, Time now) {
   if (serving.upload.failing_for(now) > kMaxStalledTtls * options().ttl)
     return step_down_at_once(now, serving.upload.error());
   if (!batch) return serving.upload.wait(next_heartbeat());
-  return send_as_serving(*std::move(batch));
+  return send_as_serving(*std::move(batch), now);
 }
 
 /// The first such transaction of a term adds the term to the lineage. It also declares this host's
 /// journal format, before the daemon can write in that format.
-Action Leader::send_as_serving(Batch batch) {
+Action Leader::send_as_serving(Batch batch, Time now) {
   LeaderKey next = next_key(LeaderKey::State::kServing, batch.seq);
   next.journal_format = kJournalFormat;
   next.address = own_address().value_or("");
+  // Heartbeats are free, because delaying the clients would not reduce their number.
+  if (!batch.empty()) budget_.spend(ByteBudget::cost(batch) + kLeaderKeyCost, now);
+  next.overdraft_ms =
+      static_cast<std::uint32_t>(budget_.overdraft(now) / std::chrono::milliseconds(1));
   std::optional<Lineage> lineage;
   if (key().state != next.state) {
     lineage = witnessed_;

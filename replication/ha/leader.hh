@@ -21,11 +21,17 @@
 #include "replication/ha/journal/journal_restorer.hh"
 #include "replication/ha/journal_upload.hh"
 #include "replication/ha/reachability.hh"
+#include "replication/pool/byte_budget.hh"
 #include "replication/pool/key_poller.hh"
 #include "replication/pool/members.hh"
 #include "replication/pool/replicator.hh"
 
 namespace vxs::replication {
+
+/// The budget of a serving leader's uploads. etcd keeps old values for up to ten minutes, in which
+/// this amounts to 166 MiB of its default quota of 2 GiB. No upload waits for the budget: the
+/// leader publishes its overdraft in the leader key, and each ProxySession delays new writes.
+inline constexpr std::uint64_t kHaBytesPerSecond = 256 << 10, kHaBurstBytes = 16 << 20;
 
 /// A change of leader that the current leader is to carry out.
 struct Handover {
@@ -189,7 +195,7 @@ class Leader final : public Replicator {
   void add_journal_page(Restoring& restoring, Time now, const Page& page);
   void resume(Time now, const Page& page);
   void look_for_handover(Serving& serving, Time now, const Page& page) const;
-  [[nodiscard]] Action send_as_serving(Batch batch);
+  [[nodiscard]] Action send_as_serving(Batch batch, Time now);
   [[nodiscard]] bool can_resign() const noexcept;
   void start_resigning(std::string successor);
   void record_failure(Time now, const std::string& reason);
@@ -202,6 +208,7 @@ class Leader final : public Replicator {
   LocalJournal local_;
   Lineage witnessed_;
   Backoff backoff_;
+  ByteBudget budget_{kHaBytesPerSecond, kHaBurstBytes};  ///< outlives a term
   std::string obstacle_;
   bool is_exiting_ = false;
   bool is_yielding_ = false;

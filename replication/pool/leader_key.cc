@@ -42,6 +42,7 @@ bool parse_field(std::string_view name, std::string_view value, LeaderKey& key) 
   if (name == "term") return parse_into(value, key.term);
   if (name == "heartbeat") return parse_into(value, key.heartbeat);
   if (name == "ttl-ms") return parse_into(value, key.ttl_ms);
+  if (name == "overdraft-ms") return parse_into(value, key.overdraft_ms);
   if (name == "seq") return parse_into(value, key.seq);
   if (name == "state") return parse_state(value, key.state);
   return true;
@@ -66,6 +67,7 @@ std::string format_leader_key(const LeaderKey& key) {
   if (!key.address.empty()) optional += " address=" + key.address;
   if (!key.successor.empty()) optional += " successor=" + key.successor;
   if (key.accepts_loss) optional += " accepts-loss=1";
+  if (key.overdraft_ms != 0) optional += fmt::format(" overdraft-ms={}", key.overdraft_ms);
   return fmt::format("{}host={} id={} term={} heartbeat={} seq={} state={}{} time={}",
                      kFormatPrefix, key.host, key.id, key.term, key.heartbeat, key.seq,
                      kStateNames.at(static_cast<std::size_t>(key.state)), optional, key.time);

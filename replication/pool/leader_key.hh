@@ -40,6 +40,8 @@ struct LeaderKey {
   /// administrator has selected; empty for the journal in etcd.
   std::string successor{};
   bool accepts_loss = false;  ///< kRecovering: the administrator has selected a journal
+  /// The ByteBudget::overdraft() of the leader's uploads, by which the proxies slow down writes.
+  std::uint32_t overdraft_ms = 0;
 
   friend bool operator==(const LeaderKey&, const LeaderKey&) = default;
 };

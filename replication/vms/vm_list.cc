@@ -16,17 +16,16 @@ constexpr std::size_t kMaxChanges = 100;
 /// A batch is closed at this size, to stay below etcd's limit of 1.5 MiB per request.
 constexpr std::uint64_t kMaxBatchBytes = 256 << 10;
 /// The limits of VmList::accepts_domains().
-constexpr Time kTimePerByte = Time(std::chrono::seconds(1)) / (8 << 10);
-constexpr std::int64_t kBurstBytes = 1 << 20;
-/// The approximate size of a revision's key and metadata in etcd.
-constexpr std::size_t kRevisionBytes = 256;
+constexpr std::uint64_t kListBytesPerSecond = 8 << 10, kListBurstBytes = 1 << 20;
 /// A VM that returns within this many seconds is considered to have rebooted.
 constexpr std::int64_t kRebootSeconds = 30;
 
 }  // namespace
 
 VmList::VmList(std::string_view store, std::string boot_id)
-    : prefix_(vm_prefix(store)), boot_id_(std::move(boot_id)) {}
+    : prefix_(vm_prefix(store)),
+      boot_id_(std::move(boot_id)),
+      budget_(kListBytesPerSecond, kListBurstBytes) {}
 
 void VmList::load(const std::vector<KeyValue>& keys) {
   in_etcd_.clear();
@@ -104,15 +103,11 @@ Batch VmList::next(Time now) {
   Batch batch;
   // Puts come first, so that `last-boot` is written before the VMs in it are deleted.
   if (add_puts(batch)) add_deletes(batch);
-  std::size_t bytes = kRevisionBytes * batch.deleted_prefixes.size();
-  for (const auto& [key, value] : batch.puts) bytes += kRevisionBytes + value.size();
-  paid_until_ = std::max(paid_until_, now) + kTimePerByte * static_cast<std::int64_t>(bytes);
+  budget_.spend(ByteBudget::cost(batch), now);
   return batch;
 }
 
-bool VmList::accepts_domains(Time now) const noexcept {
-  return paid_until_ <= now + kTimePerByte * kBurstBytes;
-}
+bool VmList::accepts_domains(Time now) const noexcept { return budget_.overdraft(now) == Time(); }
 
 /// Returns false if the batch is full.
 bool VmList::add_puts(Batch& batch) {

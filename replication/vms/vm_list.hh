@@ -12,6 +12,7 @@
 #include "replication/etcd/etcd.hh"
 
 #include "replication/pool/actions.hh"
+#include "replication/pool/byte_budget.hh"
 #include "replication/vms/vm_entry.hh"
 
 namespace vxs::replication {
@@ -70,7 +71,7 @@ class VmList {
   std::map<std::string, std::string> desired_, in_etcd_;  ///< keyed by etcd key
   std::map<std::string, VmEntry> vms_;                    ///< keyed by UUID
   std::map<std::string, Departure> departures_;           ///< keyed by UUID
-  Time paid_until_{};  ///< when the past batches would have been complete at the sustained rate
+  ByteBudget budget_;
   bool has_domains_ = false;
 };
 

@@ -107,6 +107,15 @@ void Proxy::set_leader(const std::string& member, std::uint64_t term) {
   loop_.post([this, member] { change_leader(member); });
 }
 
+void Proxy::set_overdraft(std::chrono::milliseconds overdraft) {
+  if (overdraft_.exchange(overdraft) != Time() || overdraft == 0ms) return;
+  loop_.post([this] {
+    warn(
+        "throttling writes: the store's clients exceed its budget for uploads to etcd. Run 'vxs "
+        "log' on the store to find them");
+  });
+}
+
 void Proxy::change_leader(const std::string& member) {
   leader_ = member;
   is_leader_unreachable_ = false;
@@ -170,6 +179,7 @@ void Proxy::serve(Client& client) {
   ProxySession& session = client.session;
   const Time now = steady_now();
   if (!client.upstream && !leader_.empty() && now >= client.connect_at) connect(client, now);
+  session.set_overdraft(overdraft_);
   // Draining the output buffer can unblock the session, so advance it again in that case.
   for (bool was_blocked = true; was_blocked;) {
     session.advance(now);

@@ -42,6 +42,8 @@ class Proxy {
   /// Moves all clients to `member`, unless it is already the leader with this term. Cheap in that
   /// case. Call it from one thread only.
   void set_leader(const std::string& member, std::uint64_t term);
+  /// Sets the overdraft for all sessions; see ProxySession::set_overdraft(). Thread-safe.
+  void set_overdraft(std::chrono::milliseconds overdraft);
   /// Returns whether a client has failed to reach the current leader for a whole request timeout,
   /// and none has succeeded since. Thread-safe.
   [[nodiscard]] bool is_leader_unreachable() const noexcept { return is_leader_unreachable_; }
@@ -71,6 +73,7 @@ class Proxy {
   std::pair<std::string, std::uint64_t> announced_leader_;  ///< used by set_leader() only
 
   std::atomic<bool> is_leader_unreachable_ = false;
+  std::atomic<Time> overdraft_{};
 
   // The remaining members belong to the proxy's thread.
   process::ListenSocket listener_;

@@ -16,6 +16,8 @@ using protocol::MessageType;
 
 /// After a failover, a client receives the events of about this period again.
 constexpr ProxySession::Time kPositionInterval = std::chrono::seconds(1);
+/// See set_overdraft(). A write adds its payload and about kWriteOverheadBytes to etcd.
+constexpr std::int64_t kBytesPerOverdraft = 64 << 10, kWriteOverheadBytes = 1 << 10;
 constexpr std::size_t kMaxBufferedBytes = std::size_t{256} << 10;
 /// No daemon issues this ID, so it rejects the request as the client would expect.
 constexpr TxId kUnknownTransaction = std::numeric_limits<TxId>::max();
@@ -139,6 +141,7 @@ ProxySession::Time ProxySession::deadline() const noexcept {
   Time next = Time::max();
   if (in_flight_) next = in_flight_deadline_;
   if (!in_flight_ && is_connected_ && !watches_.empty()) next = next_position_at_;
+  if (!in_flight_ && is_connected_ && request_) next = std::min(next, request_send_at_);
   const bool is_sent = in_flight_ && in_flight_->purpose == Exchange::Purpose::kRequest;
   return request_ && !is_sent && wants_daemon_input() ? std::min(next, request_deadline_) : next;
 }
@@ -166,9 +169,19 @@ bool ProxySession::take_request(Time now) {
   if (frame.status != DecodeStatus::kFrame || !wants_daemon_input()) return false;
   request_ = {frame.header, std::string(frame.payload)};
   client.input.erase(0, frame.consumed);
+  const Time delay = throttle_delay(*request_);
+  request_send_at_ = now + delay;
   // During a long outage, each request fails immediately.
-  request_deadline_ = unavailable_since_.value_or(now) + timeout_;
+  request_deadline_ = unavailable_since_.value_or(now) + timeout_ + delay;
   return true;
+}
+
+ProxySession::Time ProxySession::throttle_delay(const Message& request) const {
+  // The tools query the daemon with CONTROL, and have timeouts of their own.
+  if (request.type() == MessageType::kControl) return {};
+  if (!writes_node(request.type()) && !may_change_store(request)) return {};
+  const auto bytes = static_cast<std::int64_t>(request.payload.size()) + kWriteOverheadBytes;
+  return overdraft_ * bytes / kBytesPerOverdraft;
 }
 
 bool ProxySession::answer_locally(Time now) {
@@ -176,7 +189,7 @@ bool ProxySession::answer_locally(Time now) {
   const auto transaction = transactions_.find(request_->header.tx_id);
   const bool is_in_transaction = transaction != transactions_.end();
   if (!is_in_transaction || transaction->second.daemon_id != 0) {
-    if (!wants_daemon_input()) request_deadline_ = now + timeout_;
+    if (!wants_daemon_input()) request_deadline_ = std::max(now, request_send_at_) + timeout_;
     if (now < request_deadline_) return false;
   }
   if (!is_in_transaction) {
@@ -210,7 +223,7 @@ void ProxySession::send_next(Time now) {
   } else if (!watches_.empty() && now >= next_position_at_) {
     in_flight_ = {Exchange::Purpose::kPosition,
                   {header_of(MessageType::kControl), terminated(client::kPositionCommand)}};
-  } else if (request_) {
+  } else if (request_ && now >= request_send_at_) {
     in_flight_ = exchange_for_request();
   } else {
     return;

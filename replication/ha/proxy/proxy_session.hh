@@ -7,6 +7,9 @@
 // - EIO: the request may or may not have changed the store. It is never sent again.
 // - EAGAIN: the transaction was open when a connection ended, and had no effect. Its snapshot is
 //   gone, so its reads fail too, and so does its end, even if that is an abort.
+//
+// It also enforces the leader's byte budget, by delaying a write before it is sent. Delaying the
+// upload instead would hold up every client's replies, and let the requests time out.
 #pragma once
 
 #include <chrono>
@@ -46,6 +49,11 @@ class ProxySession {
   /// Processes the inputs and timeouts. The caller must close the connection if is_connected()
   /// becomes false.
   void advance(Time now);
+
+  /// Delays each later write by `overdraft` for every 64 KiB that it adds to etcd, and extends its
+  /// timeout accordingly. The overdraft thus stops growing at about 64 KiB per busy client, and
+  /// small writes wait least. A transaction pays for its writes one by one, before its commit.
+  void set_overdraft(Time overdraft) noexcept { overdraft_ = overdraft; }
 
   [[nodiscard]] bool is_connected() const noexcept { return is_connected_; }
   /// Returns the time since which no daemon has answered, or nullopt if one is serving the session.
@@ -102,6 +110,7 @@ class ProxySession {
   void on_request_done(Message reply);
 
   bool take_request(Time now);
+  [[nodiscard]] Time throttle_delay(const Message& request) const;
   /// Answers request_ if it needs no daemon or has timed out.
   bool answer_locally(Time now);
   void answer_in_lost_transaction();
@@ -121,7 +130,8 @@ class ProxySession {
   Time in_flight_deadline_{};
 
   std::optional<Message> request_;  ///< the client's oldest unanswered request
-  Time request_deadline_{};
+  Time request_send_at_{}, request_deadline_{};
+  Time overdraft_{};
 
   std::map<std::pair<std::string, std::string>, Watch> watches_;  ///< by absolute path and token
   Seq position_ = 0;  ///< the client has been sent all events up to this record

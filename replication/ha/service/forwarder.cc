@@ -28,6 +28,7 @@ Result<void> Forwarder::update(Leader& leader) {
   const LeaderKey& key = leader.latest_seen();
   tunnels_->follow_leader(key.host, key.address, key.term);
   proxy_->set_leader(key.host, key.term);
+  proxy_->set_overdraft(std::chrono::milliseconds(key.overdraft_ms));
   leader.set_leader_unreachable(tunnels_->is_leader_unreachable());
   if (members_ != leader.members()) {
     members_ = leader.members();

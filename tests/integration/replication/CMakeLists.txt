@@ -26,3 +26,6 @@ foreach(suite Start Names Mutations)
   string(TOLOWER ${suite} name)
   vxs_add_test(resource_agent_${name} PYTHON resource_agent_test.py ${suite})
 endforeach()
+
+# The check for etcdutl in the pool's set-up commands.
+vxs_add_test(restore_tool PYTHON restore_tool_test.py)

@@ -118,6 +118,7 @@ function(vxs_pool_test name case)
 endfunction()
 vxs_pool_test(disk_lock DiskLock.CommandsRefuseASecondHostWhileAVmIsRunningOrSaved)
 vxs_pool_test(graceful_failover HaStore.GracefulFailoverPreservesAllWrites)
+vxs_pool_test(flood HaStore.FloodIsThrottledOnEveryMemberAndNoRequestFails)
 # The first fault kills the leader.
 vxs_pool_test(failover HaStore.StaysLinearizableUnderFaults ENVIRONMENT VXS_SIZE=1)
 

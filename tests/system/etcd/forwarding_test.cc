@@ -13,6 +13,7 @@
 #include <set>
 #include <thread>
 
+#include "daemon/client/forwarding.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
@@ -205,8 +206,9 @@ TEST_F(Forwarding, CutOffMemberFailsRequestsAndLaterFiresEachWatchOnce) {
   EXPECT_EQ(put(client, "/never", "1"), "EBUSY");
   EXPECT_LT(steady_ns() - begin, 10'000'000'000);
 
-  // Write until the leader has dropped the journal segment with the client's position.
-  WireClient writer(a_->socket());
+  // Write until the leader has dropped the journal segment with the client's position. The daemon's
+  // own socket bypasses the proxy, which would throttle these writes.
+  WireClient writer(a_->run_dir() + '/' + vxs::client::kDaemonSocketName);
   const std::string position = writer.call(support::kControl, zstrings({"vxs-position"})).payload;
   ASSERT_EQ(put(writer, "/w/missed", "1"), "");
   // That takes about 90 rounds, however slow the machine is.

@@ -8,8 +8,10 @@
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
+#include <future>
 #include <map>
 
+#include "replication/ha/leader.hh"
 #include "replication/pool/leader_key.hh"
 #include "tests/support/aged_store.hh"
 #include "tests/support/daemon_ready.hh"
@@ -89,6 +91,64 @@ TEST(HaStore, GracefulFailoverPreservesAllWrites) {
   a.start();
   b.replicator().signal(SIGTERM);
   ASSERT_TRUE(eventually([&] { return read(a, "/ha/web1") == "new"; })) << a.log() << b.log();
+}
+
+// Rewrites 64 large nodes in each transaction until `end`. Returns the bytes that it has committed.
+std::uint64_t flood(const HaHost& host, const std::string& directory, std::int64_t end_ns) {
+  support::WireClient client(host.socket());
+  const auto call = [&](auto type, const std::string& payload, std::uint32_t transaction) {
+    const auto reply = client.call(type, payload, transaction);
+    EXPECT_FALSE(reply.is_error()) << reply.payload << host.log();
+    return reply.payload;
+  };
+  std::uint64_t committed = 0;
+  for (int round = 0; !testing::Test::HasFailure(); ++round) {
+    const std::string value = fmt::format("{:4000}", round);
+    const auto id =
+        static_cast<std::uint32_t>(std::stoul(call(support::kTransactionStart, zstrings({""}), 0)));
+    for (int node = 0; node < 64; ++node) {
+      if (steady_ns() >= end_ns) return committed;
+      call(support::kWrite, zstrings({fmt::format("{}/{}", directory, node)}) + value, id);
+    }
+    call(support::kTransactionEnd, zstrings({"T"}), id);
+    committed += 64 * value.size();
+  }
+  return committed;
+}
+
+TEST(HaStore, FloodIsThrottledOnEveryMemberAndNoRequestFails) {
+  EtcdCluster etcd(1);
+  const std::vector<std::string> no_failover{"--ttl", "5s"};
+  HaHost a(etcd, "a", no_failover);
+  ASSERT_TRUE(eventually([&] { return write(a, "/a/0", "") && write(a, "/b/0", ""); })) << a.log();
+  HaHost b(etcd, "b", no_failover);
+  ASSERT_TRUE(eventually([&] { return write(b, "/small", "1"); })) << b.log();
+  const auto is_throttled = [](const HaHost& host) {
+    return host.log().find("throttling writes") != std::string::npos;
+  };
+  // Exceed the burst in one transaction. With the checkpoint, the overdraft is about 100 s.
+  const std::uint64_t bytes = replication::kHaBurstBytes + 20 * replication::kHaBytesPerSecond;
+  const std::int64_t begin = steady_ns();
+  support::WireClient client(a.socket());
+  const auto id = static_cast<std::uint32_t>(
+      std::stoul(client.call(support::kTransactionStart, zstrings({""})).payload));
+  const std::string value(4000, 'x');
+  for (std::uint64_t node = 0; node < bytes / value.size(); ++node) {
+    const std::string path = zstrings({fmt::format("/large/{}", node)});
+    ASSERT_FALSE(client.call(support::kWrite, path + value, id).is_error());
+  }
+  ASSERT_FALSE(client.call(support::kTransactionEnd, zstrings({"T"}), id).is_error()) << a.log();
+  ASSERT_TRUE(eventually([&] { return is_throttled(a) && is_throttled(b); })) << a.log() << b.log();
+
+  const std::int64_t end = steady_ns() + 3'000'000'000;
+  auto remote = std::async(std::launch::async, [&] { return flood(b, "/b", end); });
+  const std::uint64_t flooded = flood(a, "/a", end) + remote.get();
+  const auto seconds = static_cast<std::uint64_t>((steady_ns() - begin) / 1'000'000'000);
+  EXPECT_LE(flooded, (seconds > 60 ? seconds : 0) * replication::kHaBytesPerSecond);
+  EXPECT_TRUE(write(b, "/small", "2"));
+  a.replicator().signal(SIGTERM);
+  EXPECT_EQ(a.replicator().wait(support::kDefaultTimeout), 0) << a.log();
+  EXPECT_TRUE(eventually([&] { return read(b, "/small") == "2"; })) << b.log();
 }
 
 TEST(HaStore, RecoversOnSameHostAfterDaemonOrReplicatorCrash) {

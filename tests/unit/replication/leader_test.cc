@@ -723,6 +723,22 @@ TEST(LinearizableTest, AcceptsValidAndRejectsInvalidHistories) {
   EXPECT_NE(find_violation({read(1, 1, 2), write(1, 3, 4)}), "");
 }
 
+TEST_F(LeaderTest, PublishesOverdraftOfRecordsAndCheckpointsWithoutDelayingThem) {
+  start_standbys();
+  a_.journal.append(3, std::string(kHaBurstBytes - kHaBytesPerSecond, 'r'));
+  run_all(milliseconds(400));
+  ASSERT_EQ(a_.leader->lease().seq, 3u);
+  EXPECT_EQ(state().key->overdraft_ms, 0u);
+
+  a_.journal.checkpoint(3, 5, std::string(4 * kHaBytesPerSecond, 'c'));
+  run_all(milliseconds(600));
+  EXPECT_NEAR(b_.leader->latest_seen().overdraft_ms, 2500, 600);
+  write(a_, "not delayed");
+  run_all(4 * kTtl);
+  EXPECT_EQ(a_.leader->key().term, 1u);
+  EXPECT_EQ(b_.leader->latest_seen().overdraft_ms, 0u);
+}
+
 // Uploading a 30 MB checkpoint takes 480 transactions. Records that are written in the meantime
 // must not wait for it.
 TEST_F(LeaderTest, LargeCheckpointDelaysWritesByAtMostFourTransactions) {

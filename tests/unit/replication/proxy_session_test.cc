@@ -104,6 +104,37 @@ TEST_F(ProxySessionTest, RetriesRead) {
   EXPECT_EQ(to_client(), "READ 0 v");
 }
 
+TEST_F(ProxySessionTest, OverdraftDelaysWriteBeyondTimeoutWithoutFailingIt) {
+  start_transaction_with_write();
+  session_.set_overdraft(640s);
+  const std::string payload = "/a " + std::string(3068, 'v');  // costs a sixteenth of the overdraft
+  request(MessageType::kWrite, 1, payload);
+  EXPECT_EQ(session_.deadline(), now_ + 40s);
+  wait(40s - 1us);
+  EXPECT_EQ(to_daemon() + to_client(), "");
+  wait(9s);
+  serve("WRITE 40 " + payload, MessageType::kWrite, "OK");
+  EXPECT_EQ(to_client(), "WRITE 1 OK");
+}
+
+TEST_F(ProxySessionTest, OverdraftDelaysNeitherReadsNorControlCommands) {
+  session_.set_overdraft(640s);
+  request(MessageType::kRead, 0, "/a");
+  serve("READ 0 /a", MessageType::kRead, "v");
+  request(MessageType::kControl, 0, "help");
+  serve("CONTROL 0 help", MessageType::kControl, "text");
+}
+
+TEST_F(ProxySessionTest, DelayedWriteSurvivesFailover) {
+  session_.set_overdraft(64s);
+  request(MessageType::kWrite, 0, "/a 1");
+  lose_connection();
+  attach();
+  wait(2s);
+  serve("WRITE 0 /a 1", MessageType::kWrite, "OK");
+  EXPECT_EQ(to_client(), "WRITE 0 OK");
+}
+
 TEST_F(ProxySessionTest, FailsOnlyTheWriteThatWasSent) {
   request(MessageType::kWrite, 0, "/a 1");
   request(MessageType::kWrite, 0, "/a 2");
