@@ -224,7 +224,8 @@ void Endpoints::collect_probes() {
       } else {
         endpoint.error = describe(endpoint, status);
         if (status.error_code() == grpc::StatusCode::PERMISSION_DENIED) {
-          endpoint.error.message += " for the member list. If this is etcd 3.5.28, upgrade it";
+          endpoint.error.message +=
+              " for the member list. If this is etcd 3.4.42, 3.5.28 or 3.6.9, upgrade it";
         }
         endpoint.view.reset();
         endpoint.channel.reset();

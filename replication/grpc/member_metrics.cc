@@ -1,16 +1,16 @@
 #include "replication/grpc/member_metrics.hh"
 
+#include <curl/curl.h>
 #include <fmt/format.h>
-#include <openssl/err.h>
-#include <poll.h>
+#include <openssl/x509.h>
 
 #include <array>
 #include <charconv>
 #include <csignal>
+#include <memory>
 #include <system_error>
 
-#include "replication/grpc/openssl.hh"
-#include "store/base/error_text.hh"
+#include "store/base/text.hh"
 
 namespace vxs::replication {
 namespace {
@@ -18,82 +18,66 @@ namespace {
 /// The page has about 150 KiB.
 constexpr std::size_t kMaxMetricsBytes = std::size_t{8} << 20;
 
-/// Returns the first error in this thread's queue.
-tl::unexpected<Error> openssl_error() {
-  const auto code = ERR_peek_error();
-  if (ERR_GET_LIB(code) == ERR_LIB_SYS) {
-    return io_error(std::generic_category().message(ERR_GET_REASON(code)));
-  }
-  const char* reason = ERR_reason_error_string(code);
-  return io_error(reason != nullptr ? reason : "connection closed");
+std::size_t append_to_page(char* bytes, std::size_t /*size*/, std::size_t count, void* target) {
+  auto& page = *static_cast<std::string*>(target);
+  if (page.size() + count > kMaxMetricsBytes) return 0;
+  page.append(bytes, count);
+  return count;
 }
 
-/// Returns a TLS filter that accepts only a certificate for the host of `url`.
-Result<OpenSsl<BIO>> make_tls_filter(const EtcdUrl& url, const ClientOptions& options) {
-  const OpenSsl<SSL_CTX> owner(SSL_CTX_new(TLS_client_method()));
-  SSL_CTX* context = owner.get();
-  if (context == nullptr) return openssl_error();
-  SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nullptr);
-  SSL_CTX_set_default_passwd_cb(context, refuse_passphrase);
-  std::string host = url.target.substr(0, url.target.rfind(':'));
-  if (host.starts_with('[')) host = host.substr(1, host.size() - 2);
-  X509_VERIFY_PARAM* expected = SSL_CTX_get0_param(context);
-  const bool has_name = X509_VERIFY_PARAM_set1_ip_asc(expected, host.c_str()) == 1 ||
-                        X509_VERIFY_PARAM_set1_host(expected, host.c_str(), host.size()) == 1;
-  const bool has_ca =
-      options.ca.empty() ? SSL_CTX_set_default_verify_paths(context) == 1
-                         : SSL_CTX_load_verify_locations(context, options.ca.c_str(), nullptr) == 1;
-  const bool has_identity =
-      options.cert.empty() ||
-      (SSL_CTX_use_certificate_chain_file(context, options.cert.c_str()) == 1 &&
-       SSL_CTX_use_PrivateKey_file(context, options.key.c_str(), SSL_FILETYPE_PEM) == 1);
-  OpenSsl<BIO> filter(BIO_new_ssl(context, 1));
-  if (!has_name || !has_ca || !has_identity || !filter) return openssl_error();
-  return filter;
+/// Fetches the page, and stops at the first option that libcurl rejects.
+CURLcode get_metrics_page(CURL* curl, const EtcdUrl& url, const ClientOptions& options,
+                          std::chrono::milliseconds timeout, std::string& page) {
+  CURLcode code = CURLE_OK;
+  const auto set = [&](CURLoption option, auto value) {
+    if (code == CURLE_OK) code = curl_easy_setopt(curl, option, value);
+  };
+  set(CURLOPT_URL, (format_etcd_url(url) + "/metrics").c_str());
+  set(CURLOPT_DISALLOW_USERNAME_IN_URL, 1L);
+  set(CURLOPT_PROXY, "");  // overrides https_proxy and the related variables
+  // etcd's client port can take an HTTP/2 connection for gRPC.
+  set(CURLOPT_HTTP_VERSION, long{CURL_HTTP_VERSION_1_1});
+  set(CURLOPT_NOSIGNAL, 1L);
+  set(CURLOPT_TIMEOUT_MS, static_cast<long>(timeout.count()));
+  set(CURLOPT_WRITEFUNCTION, &append_to_page);
+  set(CURLOPT_WRITEDATA, &page);
+  set(CURLOPT_CERTINFO, 1L);
+  if (!options.ca.empty()) {
+    set(CURLOPT_CAINFO, options.ca.c_str());
+    set(CURLOPT_CAPATH, static_cast<const char*>(nullptr));  // the default adds the system's CAs
+  }
+  if (!options.cert.empty()) {
+    set(CURLOPT_SSLCERT, options.cert.c_str());
+    set(CURLOPT_SSLKEY, options.key.c_str());
+    set(CURLOPT_KEYPASSWD, "");  // prevents a prompt on the terminal
+  }
+  return code == CURLE_OK ? curl_easy_perform(curl) : code;
 }
 
-/// Repeats a non-blocking read or write until it transfers bytes, and returns their number. Returns
-/// 0 at the end of the stream.
-template <typename Operation>
-Result<std::size_t> transfer_until(std::chrono::steady_clock::time_point deadline, BIO* stream,
-                                   Operation operation) {
-  for (;;) {
-    const auto remaining =
-        std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now());
-    if (remaining.count() <= 0) return io_error("timed out");
-    const int count = operation();
-    if (count > 0) return static_cast<std::size_t>(count);
-    if (BIO_should_retry(stream) == 0) {
-      if (count == 0 && ERR_peek_error() == 0) return 0;
-      return openssl_error();
-    }
-    pollfd request{.fd = -1, .events = POLLOUT, .revents = 0};
-    if (BIO_should_read(stream) != 0) request.events = POLLIN;
-    BIO_ctrl(stream, BIO_C_GET_FD, 0, &request.fd);
-    (void)::poll(&request, 1, static_cast<int>(remaining.count()));
-  }
+long transfer_info(CURL* curl, CURLINFO name) {
+  long value = 0;
+  return curl_easy_getinfo(curl, name, &value) == CURLE_OK ? value : 0;
 }
 
-/// Returns the response including its header. HTTP/1.0 rules out the chunked encoding.
-Result<std::string> get_metrics_page(BIO* stream, const EtcdUrl& url,
-                                     std::chrono::milliseconds timeout) {
-  const auto deadline = std::chrono::steady_clock::now() + timeout;
-  const std::string request = fmt::format("GET /metrics HTTP/1.0\r\nHost: {}\r\n\r\n", url.target);
-  const std::size_t sent = VXS_TRY(transfer_until(deadline, stream, [&] {
-    return BIO_write(stream, request.data(), static_cast<int>(request.size()));
-  }));
-  if (sent != request.size()) return openssl_error();
-  std::string response;
-  std::array<char, std::size_t{16} << 10> bytes{};
-  while (response.size() < kMaxMetricsBytes) {
-    const std::size_t count = VXS_TRY(transfer_until(deadline, stream, [&] {
-      return BIO_read(stream, bytes.data(), static_cast<int>(bytes.size()));
-    }));
-    if (count == 0) break;
-    response.append(bytes.data(), count);
+std::string describe_failure(CURL* curl, CURLcode code, const char* details) {
+  if (code == CURLE_OPERATION_TIMEDOUT) return "timed out";
+  if (code == CURLE_WRITE_ERROR) return "the page is too large";
+  const auto error = static_cast<int>(transfer_info(curl, CURLINFO_OS_ERRNO));
+  if (code == CURLE_COULDNT_CONNECT && error != 0) return std::generic_category().message(error);
+  return *details != '\0' ? details : curl_easy_strerror(code);
+}
+
+/// Returns the expiry of the server's own certificate, in Unix seconds.
+std::optional<std::int64_t> server_certificate_expiry(CURL* curl) {
+  curl_certinfo* chain = nullptr;
+  if (curl_easy_getinfo(curl, CURLINFO_CERTINFO, &chain) != CURLE_OK || chain->num_of_certs < 1)
+    return std::nullopt;
+  for (const curl_slist* field = chain->certinfo[0]; field != nullptr; field = field->next) {
+    std::string_view text = field->data;
+    if (!consume_prefix(text, "Expire date:")) continue;
+    if (const std::time_t expiry = curl_getdate(text.data(), nullptr); expiry >= 0) return expiry;
   }
-  if (response.empty()) return openssl_error();
-  return response;
+  return std::nullopt;
 }
 
 /// Returns the value of a metric without labels, from a line such as "name 2.147483648e+09".
@@ -112,37 +96,29 @@ std::optional<std::uint64_t> find_metric(std::string_view page, std::string_view
 
 Result<EtcdMemberHealth> read_member_metrics(const EtcdUrl& url, const ClientOptions& options,
                                              std::chrono::milliseconds timeout) {
-  // OpenSSL's writes can raise SIGPIPE.
+  // With CURLOPT_NOSIGNAL, libcurl does not suppress the SIGPIPE that OpenSSL's writes can raise.
   sigset_t signals;
   sigfillset(&signals);
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
-  OpenSsl<BIO> stream(BIO_new_connect(url.target.c_str()));
-  if (!stream) return openssl_error();
-  BIO_set_nbio(stream.get(), 1);
-  SSL* tls = nullptr;
-  if (url.tls) {
-    auto filter = VXS_TRY(make_tls_filter(url, options));
-    BIO_ctrl(filter.get(), BIO_C_GET_SSL, 0, &tls);
-    BIO_push(filter.get(), stream.release());
-    stream = std::move(filter);
-  }
-  const auto page = get_metrics_page(stream.get(), url, timeout);
-  if (!page) {
-    const auto verdict = tls != nullptr ? SSL_get_verify_result(tls) : X509_V_OK;
-    if (verdict == X509_V_OK) return with_kind(Error::Kind::kIo, page.error());
-    const char* const reason = X509_verify_cert_error_string(verdict);
-    if (verdict != X509_V_ERR_CERT_HAS_EXPIRED) return io_error(reason);
-    return EtcdMemberHealth{.member = {}, .error = reason, .is_running = true};
+  // The implicit initialisation is not thread-safe before libcurl 7.84.
+  static const CURLcode initialised = curl_global_init(CURL_GLOBAL_DEFAULT);
+  std::string page;
+  std::array<char, CURL_ERROR_SIZE> details{};
+  const std::unique_ptr<CURL, decltype(&curl_easy_cleanup)> curl(
+      initialised == CURLE_OK ? curl_easy_init() : nullptr, curl_easy_cleanup);
+  if (!curl) return io_error("cannot initialise libcurl");
+  curl_easy_setopt(curl.get(), CURLOPT_ERRORBUFFER, details.data());
+  if (const auto code = get_metrics_page(curl.get(), url, options, timeout, page);
+      code != CURLE_OK) {
+    if (transfer_info(curl.get(), CURLINFO_SSL_VERIFYRESULT) == X509_V_ERR_CERT_HAS_EXPIRED)
+      return EtcdMemberHealth{.member = {}, .error = "certificate has expired", .is_running = true};
+    return io_error(describe_failure(curl.get(), code, details.data()));
   }
   EtcdMemberHealth health{.member = {}, .is_running = true};
-  if (tls != nullptr) {
-    const OpenSsl<X509> certificate(SSL_get_peer_certificate(tls));
-    if (certificate)
-      health.certificate_expiry = unix_time_of(X509_get0_notAfter(certificate.get()));
-  }
-  if (find_metric(*page, "etcd_server_has_leader") == 0U) health.error = "it has no leader";
-  health.database_bytes = find_metric(*page, "etcd_mvcc_db_total_size_in_bytes").value_or(0);
-  health.quota_bytes = find_metric(*page, "etcd_server_quota_backend_bytes").value_or(0);
+  health.certificate_expiry = server_certificate_expiry(curl.get());
+  if (find_metric(page, "etcd_server_has_leader") == 0U) health.error = "it has no leader";
+  health.database_bytes = find_metric(page, "etcd_mvcc_db_total_size_in_bytes").value_or(0);
+  health.quota_bytes = find_metric(page, "etcd_server_quota_backend_bytes").value_or(0);
   if (health.database_bytes == 0 || health.quota_bytes == 0) {
     health.size_error =
         fmt::format("{}/metrics does not report the size and the quota", url.target);

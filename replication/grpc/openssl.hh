@@ -13,7 +13,6 @@ namespace vxs::replication {
 struct OpenSslDeleter {
   void operator()(BIO* chain) const { BIO_free_all(chain); }
   void operator()(EVP_PKEY* key) const { EVP_PKEY_free(key); }
-  void operator()(SSL_CTX* context) const { SSL_CTX_free(context); }
   void operator()(X509* certificate) const { X509_free(certificate); }
 };
 template <typename T>

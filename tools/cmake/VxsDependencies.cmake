@@ -82,9 +82,13 @@ find_program(VXS_GRPC_PLUGIN grpc_cpp_plugin)
 if(VXS_GRPC_PLUGIN)
   find_package(gRPC CONFIG QUIET)
 endif()
-if(gRPC_FOUND)
+pkg_check_modules(libcurl QUIET IMPORTED_TARGET libcurl)
+if(gRPC_FOUND AND libcurl_FOUND)
   find_package(OpenSSL REQUIRED)
+elseif(gRPC_FOUND)
+  message(FATAL_ERROR "cannot find libcurl (Debian package: libcurl4-openssl-dev), which "
+    "vxenstored-replicate requires. To omit that program, set CMAKE_DISABLE_FIND_PACKAGE_gRPC=ON.")
 else()
-  message(STATUS "vxenstored-replicate is not built: it requires gRPC "
-    "(Debian packages: libgrpc++-dev, protobuf-compiler-grpc)")
+  message(STATUS "vxenstored-replicate is not built: it requires gRPC and libcurl "
+    "(Debian packages: libgrpc++-dev, protobuf-compiler-grpc, libcurl4-openssl-dev)")
 endif()

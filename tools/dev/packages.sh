@@ -51,7 +51,7 @@ analysis_packages=(
   "lld-$clang" "llvm-$clang" ccache valgrind shellcheck flake8 mypy spin "${node_packages[@]}")
 
 # For building vxenstored-replicate.
-grpc_packages=(libgrpc++-dev protobuf-compiler-grpc)
+grpc_packages=(libgrpc++-dev protobuf-compiler-grpc libcurl4-openssl-dev)
 
 # For all its tests too. Debian's etcd-server starts a service; provide_etcd avoids that.
 replication_packages=("${grpc_packages[@]}" libssl-dev etcd-server etcd-client openssl)

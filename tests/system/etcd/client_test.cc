@@ -6,10 +6,13 @@
 
 #include <chrono>
 #include <csignal>
+#include <cstdlib>
 #include <ctime>
 #include <filesystem>
+#include <future>
 
 #include "replication/grpc/certificate.hh"
+#include "replication/grpc/member_metrics.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/prerequisites.hh"
 #include "tests/system/etcd/etcd_cluster.hh"
@@ -263,6 +266,12 @@ class EtcdClientWithRoles : public testing::Test {
     return page ? "" : page.error().text();
   }
 
+  Result<replication::EtcdMemberHealth> read_metrics(const std::string& url) const {
+    return std::async(std::launch::async, replication::read_member_metrics,
+                      *replication::parse_etcd_url(url, false), options_, options_.call_timeout)
+        .get();
+  }
+
   support::TempDir dir_;
   std::optional<EtcdCluster> cluster_;
   replication::ClientOptions options_;
@@ -288,6 +297,32 @@ TEST_F(EtcdClientWithRoles, ReportsSizeQuotaExpiryAndAlarmsWithoutRootRole) {
     return full.alarms == std::vector<std::string>{"NOSPACE"} &&
            full.members[0].database_bytes > 800'000;
   }));
+}
+
+TEST_F(EtcdClientWithRoles, MetricsIgnoreProxyVariables) {
+  const std::string url = options_.members[0];
+  // As a proxy, etcd's own TLS port rejects every request.
+  const std::string proxy = "http" + url.substr(url.find(':'));
+  for (const char* name : {"no_proxy", "NO_PROXY"}) ::unsetenv(name);
+  for (const char* name : {"https_proxy", "all_proxy"}) ::setenv(name, proxy.c_str(), 1);
+  const auto health = read_metrics(url);
+  for (const char* name : {"https_proxy", "all_proxy"}) ::unsetenv(name);
+  ASSERT_TRUE(health) << health.error().text();
+  EXPECT_EQ(health->quota_bytes, 1048576U);
+}
+
+TEST_F(EtcdClientWithRoles, MetricsRequireValidCertificateForTheAddress) {
+  const std::string url = options_.members[0];
+  EXPECT_FALSE(read_metrics("https://localhost" + url.substr(url.rfind(':'))));
+  issue("root", -1);
+  const auto expired = read_metrics(url);
+  ASSERT_TRUE(expired) << expired.error().text();
+  EXPECT_EQ(expired->error, "certificate has expired");
+  issue("root", 3);
+  ASSERT_TRUE(read_metrics(url));
+  shell("openssl req -x509 $key -keyout other.key -out other.pem -subj /CN=other");
+  options_.ca = file("other.pem");
+  EXPECT_FALSE(read_metrics(url));
 }
 
 TEST_F(EtcdClientWithRoles, ExplainsBadCredentialsAndUsesRenewedOnes) {
