@@ -22,6 +22,7 @@ DATABASE = local.ETCD_DATA / "member/snap/db"
 
 
 def backup(options):
+    local.warn_without_restore_tool()
     machine = commands.local_etcd_member()
     commands.check_output(options.file, Backup)
     etcd = commands.connect_as_root(machine, options)
@@ -97,6 +98,7 @@ def _replace_data(machine):
 
 
 def restore(options):
+    local.find_restore_tool()  # must fail before etcd is stopped
     machine, credentials, machines = _source(options)
     ca, installed = credentials[certificates.CA_CERTIFICATE], local.read_credentials(machine)
     # A backup from before `replace-ca` must bring back neither the old CA nor the old users.

@@ -10,6 +10,7 @@ import re
 import secrets
 import shutil
 import socket
+import sys
 import tomllib
 
 from . import certificates
@@ -94,6 +95,7 @@ def check_can_become(machine, ca=None):
     if not machine.runs_etcd:
         return
     require_programs("etcd")
+    warn_without_restore_tool()
     try:
         grp.getgrnam("etcd")
     except KeyError as error:
@@ -187,10 +189,30 @@ def start_etcd():
     run("sync", "--file-system", "/etc/systemd/system")
 
 
+def find_restore_tool() -> str:
+    """Returns the program that restores a snapshot. etcdctl lost that command in 3.6."""
+    if shutil.which("etcdutl"):
+        return "etcdutl"
+    version = re.search(r"etcdctl version: (\d+)\.(\d+)", run("etcdctl", "version", check=False))
+    if version and (int(version[1]), int(version[2])) < (3, 6):
+        return "etcdctl"
+    raise Error("etcdutl is not installed, and only an etcdctl before 3.6 can replace it",
+                "install the etcdutl of your etcd release in PATH")
+
+
+def warn_without_restore_tool() -> None:
+    """Reports the problem before an emergency, without preventing a backup or a join."""
+    try:
+        find_restore_tool()
+    except Error as error:
+        print(f"warning: this machine cannot restore the pool: {error}\nhint: {error.hint}",
+              file=sys.stderr)
+
+
 def unpack_snapshot(machine, snapshot, target, has_checksum):
     """Creates the data directory of a cluster with a new ID and one member."""
     shutil.rmtree(target, ignore_errors=True)
-    run("etcdutl" if shutil.which("etcdutl") else "etcdctl", "snapshot", "restore", snapshot,
+    run(find_restore_tool(), "snapshot", "restore", snapshot,
         f"--data-dir={target}", f"--name={machine.name}",
         f"--initial-cluster={machine.name}={machine.peer_url}",
         f"--initial-advertise-peer-urls={machine.peer_url}",
