@@ -4,6 +4,8 @@ vxs_library(vxs_config
     config/config_files.cc
     config/file.cc
     config/options.cc
+    config/pool_settings.cc
+    config/pool_values.cc
     config/quota.cc
     config/salvage.cc
     config/settings.cc

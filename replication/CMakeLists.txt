@@ -111,6 +111,8 @@ vxs_executable(vxenstored-replicate
     ha/service/lease_socket.cc
     ha/service/lineage_file.cc
     app/agent_command.cc
+    app/command_line.cc
+    app/commands.cc
     app/driver.cc
     app/exit_status.cc
     app/fence_command.cc
@@ -128,7 +130,6 @@ vxs_executable(vxenstored-replicate
     app/serve_command.cc
     app/status_file.cc
     app/stores.cc
-    app/usage.cc
   LINK vxs_replication_grpc)
 add_dependencies(vxenstored-replicate vxenstored-copy)
 set_target_properties(vxenstored-replicate PROPERTIES VXS_USES_GRPC ON)

@@ -31,8 +31,12 @@ target_sources(vxs_base PRIVATE ${version})
 set_source_files_properties(${version} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 vxs_library(vxs_cli11
-  SOURCES base/cli11/cli11.cc
-  LINK CLI11::CLI11)
+  SOURCES
+    base/cli11/cli11.cc
+    base/cli11/help.cc
+    base/cli11/suggestion.cc
+    base/cli11/syntax.cc
+  LINK vxs_base CLI11::CLI11)
 vxs_optimise_less(vxs_cli11)
 
 vxs_library(vxs_tree

@@ -8,6 +8,7 @@
 #include "replication/app/commands.hh"
 #include "replication/locks/disk_identity.hh"
 #include "replication/locks/host_locks.hh"
+#include "store/xen/uuid.hh"
 
 namespace vxs::replication {
 namespace {
@@ -128,6 +129,104 @@ int run_without_etcd(const Options& common, LockOptions options, const std::stri
   UnusableEtcd etcd(reason);
   options.timeout = {};
   return run_lock_action(common, etcd, options);
+}
+
+namespace {
+
+/// Returns a subcommand of `lock` that performs `action`.
+Command lock_subcommand(const char* name, const char* help, LockOptions::Action action,
+                        const std::shared_ptr<LockOptions>& options) {
+  Command command(name, help);
+  command.examples = {fmt::format("vxenstored-replicate lock {}", name)};
+  command.prepare = [options, action](Options& common) -> Result<void> {
+    options->action = action;
+    // The last attempt may try every member, and must end before the hotplug script is killed.
+    common.etcd.call_timeout = std::chrono::seconds(2);
+    return {};
+  };
+  command.action = [options](Context& context) { return run(context, *options); };
+  // An invalid certificate must not keep VMs from stopping or rebooting.
+  command.action_without_etcd = [options](const Options& common, const std::string& reason) {
+    return run_without_etcd(common, *options, reason);
+  };
+  return command;
+}
+
+cli11::Option::Parser device_parser(std::string& target) {
+  const auto is_word = [](std::string_view text) {
+    return !text.empty() && std::ranges::all_of(text, [](char c) { return c > ' ' && c != ','; });
+  };
+  return cli11::text_parser(target, is_word, "a word without commas, such as vbd/7/51712");
+}
+
+Command lock_attach_command(const std::shared_ptr<LockOptions>& options) {
+  Command command = lock_subcommand("attach", "Lock a disk", LockOptions::Action::kAttach, options);
+  command.examples = {"vxenstored-replicate lock attach /dev/vg0/web1 --device vbd/7/51712 \\",
+                      "    --domid 7 --vm web1 --uuid UUID"};
+  Attachment& attachment = options->attachment;
+  const auto set_domid = [&attachment](std::uint64_t domid) {
+    attachment.domid = static_cast<std::uint32_t>(domid);
+  };
+  const auto is_uuid = [](std::string_view text) { return xen::is_uuid(text); };
+  command.add("PATH", &options->path, "Lock this block device or file").required();
+  command
+      .add("--device", device_parser(attachment.device), "Hold the lock until DEVICE is detached")
+      .takes("DEVICE")
+      .required();
+  command.add("--domid", cli11::integer_parser(set_domid, 0, 65'535), "Set the guest's domain ID")
+      .takes("DOMID")
+      .required();
+  command.add("--vm", &attachment.vm, "Set the VM's name").takes("NAME").required();
+  command
+      .add("--uuid", cli11::text_parser(attachment.uuid, is_uuid, "8-4-4-4-12 hex digits"),
+           "Set the VM's UUID")
+      .takes("UUID")
+      .required();
+  command.add("--receiver", &attachment.is_receiver,
+              "Share the lock with the sender of a migration");
+  command.add("--restore", &attachment.is_restore, "Take over the lock of the saved VM")
+      .excludes("--receiver");
+  command.add("--override", &attachment.override_unavailable,
+              "Succeed without the lock if etcd is unavailable");
+  return command;
+}
+
+Command lock_detach_command(const std::shared_ptr<LockOptions>& options) {
+  Command command =
+      lock_subcommand("detach", "Unlock a disk", LockOptions::Action::kDetach, options);
+  command.examples = {"vxenstored-replicate lock detach vbd/7/51712"};
+  command
+      .add("DEVICE", device_parser(options->attachment.device), "Release the lock of this device")
+      .required();
+  command
+      .add("--path", &options->path,
+           "Wait for the writes to this block device or file (default: the attached one)")
+      .takes("PATH");
+  command.add("--reboot", &options->is_rebooting,
+              "Keep the lock for a minute, for the VM's next domain");
+  command.add("--saved", &options->is_saved, "Keep the lock until the VM is restored")
+      .excludes("--reboot");
+  return command;
+}
+
+}  // namespace
+
+Command lock_command() {
+  Command command("lock", "Lock and unlock disks for the hotplug script");
+  command.notes = "Administrators use 'vxs pool locks' and 'vxs pool release'.\n";
+  command.examples = {"vxenstored-replicate lock sync"};
+  const auto options = std::make_shared<LockOptions>();
+  const DurationRange range{std::chrono::milliseconds(1), std::chrono::minutes(10)};
+  command
+      .add("--timeout", cli11::duration_parser(options->timeout, range),
+           "Wait this long for etcd (default: 15s)")
+      .takes("DURATION");
+  command.subcommands = {lock_subcommand("sync", "Retry this host's pending releases and locks",
+                                         LockOptions::Action::kSync, options),
+                         lock_attach_command(options), lock_detach_command(options),
+                         lock_subcommand("ready", "Check that new locks can be granted",
+                                         LockOptions::Action::kReady, options)};
+  return command;
 }
 
 }  // namespace vxs::replication

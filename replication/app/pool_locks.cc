@@ -265,4 +265,59 @@ int run(Context& context, const ConfirmOptions& options) {
   return sent ? kExitOk : context.report_failure("cannot send a heartbeat: ", sent.error());
 }
 
+Command pool_locks_command() {
+  Command command = Command::of_pool("locks");
+  command.examples = {"vxs pool locks --json"};
+  command.action = [](Context& context) {
+    return run(context, LocksOptions{.json = context.options.json});
+  };
+  return command;
+}
+
+Command pool_release_command() {
+  Command command = Command::of_pool("release");
+  command.examples = {
+      "vxs pool release host-a                   Fence host-a and release its locks",
+      "vxs pool release host-a --already-fenced  Release the locks of a dead host"};
+  ReleaseOptions& options = command.runs<ReleaseOptions>(run);
+  command.add("HOST", name_parser(options.hosts), "Release the locks of these hosts")
+      .many()
+      .required();
+  // An empty value, as from an unset shell variable, must not select all disks.
+  const auto is_disk = [](std::string_view disk) { return !disk.empty(); };
+  command
+      .add("--disk", cli11::text_parser(options.disk, is_disk, "a disk's identity"),
+           "Release only this disk (see 'vxs pool locks')")
+      .takes("DISK");
+  command.add("--already-fenced", &options.already_fenced,
+              "Do not run the fence command; use only if the host is known to be powered off");
+  command
+      .add_setting("--fence", "replication.fence",
+                   "Power off the host with COMMAND; {host} expands to its name")
+      .takes("COMMAND");
+  command
+      .add_setting("--fence-timeout", "replication.fence-timeout",
+                   "Kill the fence command after this long (default: 60s)")
+      .takes("DURATION");
+  command.prepare = [&options](Options& common) -> Result<void> {
+    options.fence = common.pool.fence;
+    options.fence_timeout = common.pool.fence_timeout;
+    return {};
+  };
+  return command;
+}
+
+Command pool_confirm_command() {
+  Command command = Command::of_pool("confirm");
+  command.notes = "Without --restored, first check that the pool was not restored anywhere.\n";
+  command.examples = {
+      "vxs pool confirm             Continue in the cluster that this host has joined",
+      "vxs pool confirm --restored  Leave that cluster for the restored one"};
+  ConfirmOptions& options = command.runs<ConfirmOptions>(run);
+  command.add("--restored", &options.is_restored,
+              "Adopt a restored cluster of your own etcd instead");
+  command.handles_signals = true;
+  return command;
+}
+
 }  // namespace vxs::replication

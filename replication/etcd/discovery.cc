@@ -35,38 +35,6 @@ std::string describe_views(const ClusterView& a, const ClusterView& b) {
 
 }  // namespace
 
-std::string format_etcd_url(const EtcdUrl& url) {
-  return (url.tls ? "https://" : "http://") + url.target;
-}
-
-bool is_loopback(std::string_view target) {
-  const bool is_numeric = target.find_first_not_of("0123456789.:") == std::string_view::npos;
-  return (is_numeric && target.starts_with("127.")) || target.starts_with("localhost:") ||
-         target.starts_with("[::1]:");
-}
-
-Result<EtcdUrl> parse_etcd_url(std::string_view url, bool insecure) {
-  std::string_view rest = url;
-  const bool tls = consume_prefix(rest, "https://");
-  if (!tls && !consume_prefix(rest, "http://")) {
-    return invalid(
-        fmt::format("invalid etcd URL '{}': expected https:// or http:// at the start", url));
-  }
-  std::string target(rest);
-  while (target.ends_with('/')) target.pop_back();
-  if (target.empty() || target.find_first_of("/ \r\n") != std::string::npos) {
-    return invalid(fmt::format("invalid etcd URL '{}': expected https://HOST:PORT", url));
-  }
-  if (target.find(':') == std::string::npos || target.ends_with(']')) target += ":2379";
-  if (!tls && !insecure && !is_loopback(target)) {
-    return invalid(
-        fmt::format("refusing unencrypted connection to {}: use https, or set insecure = true "
-                    "(--insecure) on a trusted network",
-                    url));
-  }
-  return EtcdUrl{std::move(target), tls};
-}
-
 bool is_same_cluster(const EtcdMembership& a, const EtcdMembership& b) {
   return a.cluster == b.cluster && voting_member_ids(a) == voting_member_ids(b);
 }

@@ -14,22 +14,16 @@
 #include <string_view>
 #include <vector>
 
+#include "daemon/config/pool_values.hh"
 #include "replication/etcd/etcd.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {
 
-struct EtcdUrl {
-  std::string target;  ///< "host:port"
-  bool tls = false;
-  friend bool operator==(const EtcdUrl&, const EtcdUrl&) = default;
-};
-
-/// Parses "https://HOST:PORT". Accepts http:// only for loopback, unless `insecure` is set.
-[[nodiscard]] Result<EtcdUrl> parse_etcd_url(std::string_view url, bool insecure);
-[[nodiscard]] std::string format_etcd_url(const EtcdUrl& url);
-/// Returns whether "host:port" can be reached only from this host.
-[[nodiscard]] bool is_loopback(std::string_view target);
+using config::EtcdUrl;
+using config::format_etcd_url;
+using config::is_loopback;
+using config::parse_etcd_url;
 
 /// One endpoint's description of its cluster.
 struct ClusterView {

@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "daemon/config/pool_values.hh"
 #include "replication/grpc/certificate.hh"
 #include "store/base/read_text.hh"
 
@@ -25,7 +26,7 @@ Result<std::string> read_pem(const std::string& path) {
 }  // namespace
 
 Result<grpc::SslCredentialsOptions> load_tls_options(const ClientOptions& files) {
-  if (files.cert.empty() != files.key.empty()) return invalid("cert and key must be set together");
+  VXS_TRY(config::check_key_paths(files.cert, files.key));
   grpc::SslCredentialsOptions tls;
   tls.pem_root_certs = VXS_TRY(read_pem(files.ca));
   tls.pem_cert_chain = VXS_TRY(read_pem(files.cert));

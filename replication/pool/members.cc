@@ -4,47 +4,14 @@
 
 #include <algorithm>
 
-#include "protocol/escape.hh"
-#include "store/base/numbers.hh"
 #include "store/base/text.hh"
 
 namespace vxs::replication {
 namespace {
 
-constexpr std::uint16_t kDefaultMemberPort = 2390;
 constexpr std::string_view kWitnessRecordPrefix = "/vxs/pool/witness/";
 
-bool is_host_name_character(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
-         c == '_' || c == '.';
-}
-
-bool is_network_host(std::string_view host) {
-  const bool is_ipv6 = host.starts_with('[') && host.ends_with(']');
-  if (is_ipv6) host = host.substr(1, host.size() - 2);
-  return !host.empty() && host.size() <= 253 && std::ranges::all_of(host, [is_ipv6](char c) {
-    return is_host_name_character(c) || (is_ipv6 && c == ':');
-  });
-}
-
 }  // namespace
-
-bool is_valid_name(std::string_view text) noexcept {
-  return !text.empty() && text.size() <= 64 && text.front() != '.' && text.front() != '-' &&
-         std::ranges::all_of(text, is_host_name_character);
-}
-
-Result<std::string> parse_address(std::string_view text) {
-  if (is_network_host(text)) return fmt::format("{}:{}", text, kDefaultMemberPort);
-  const std::size_t colon = text.rfind(':');
-  if (colon != std::string_view::npos && is_network_host(text.substr(0, colon)) &&
-      parse_integer<std::uint16_t>(text.substr(colon + 1)).value_or(0) != 0) {
-    return std::string(text);
-  }
-  return invalid(fmt::format(
-      "invalid address '{}': expected HOST or HOST:PORT, with an IPv6 address in brackets",
-      protocol::escaped(text)));
-}
 
 std::string member_key_name(std::string_view name) {
   return fmt::format("{}{}", kMemberKeyPrefix, name);

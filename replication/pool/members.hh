@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "daemon/config/pool_values.hh"
 #include "replication/etcd/etcd.hh"
 #include "store/base/result.hh"
 
@@ -30,14 +31,8 @@ struct Member {
   friend bool operator==(const Member&, const Member&) = default;
 };
 
-/// Returns whether `text` is a valid host or store name: 1 to 64 letters, digits, '-', '_' or '.',
-/// not starting with '-' or '.'. Names are restricted because they appear in etcd keys and in shell
-/// commands.
-[[nodiscard]] bool is_valid_name(std::string_view text) noexcept;
-
-/// Parses HOST or HOST:PORT, with an IPv6 address in brackets. Returns "HOST:PORT", in which the
-/// port defaults to 2390.
-[[nodiscard]] Result<std::string> parse_address(std::string_view text);
+using config::is_valid_name;
+using config::parse_address;
 
 /// Returns the name of a member's key.
 [[nodiscard]] std::string member_key_name(std::string_view name);

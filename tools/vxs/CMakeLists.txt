@@ -127,9 +127,7 @@ vxs_library(vxs_report
 vxs_library(vxs_cli
   SOURCES
     cli/command_line.cc
-    cli/help.cc
     cli/shared_options.cc
-    cli/suggestion.cc
   LINK vxs_tool)
 
 vxs_library(vxs_commands

@@ -9,6 +9,11 @@ vxs_add_test(pool_guide
   PYTHON pool_guide_test.py Guide
   RUNS simulated_host vxenstored-replicate)
 
+# The pool's settings and command line. Needs no etcd.
+vxs_add_test(pool_command_line
+  PYTHON pool_command_line_test.py
+  RUNS vxenstored vxenstored-replicate vxs)
+
 # The pool backups that the releases wrote.
 vxs_add_test(released_backups
   PYTHON ../../integration/samples/pool_backup_test.py

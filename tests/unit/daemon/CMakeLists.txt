@@ -15,6 +15,7 @@ vxs_test(runtime_test
     config/locations_test.cc
     config/manual_test.cc
     config/options_test.cc
+    config/pool_settings_test.cc
     config/salvage_test.cc
     logging/rate_limiter_test.cc
     logging/trace_test.cc

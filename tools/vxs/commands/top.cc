@@ -10,8 +10,8 @@
 #include <utility>
 
 #include "daemon/client/query/queries.hh"
+#include "store/base/cli11/suggestion.hh"
 #include "tools/vxs/cli/shared_options.hh"
-#include "tools/vxs/cli/suggestion.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commands/top_changes.hh"
 #include "tools/vxs/commands/top_requests.hh"

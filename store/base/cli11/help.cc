@@ -1,4 +1,4 @@
-#include "tools/vxs/cli/help.hh"
+#include "store/base/cli11/help.hh"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -10,9 +10,9 @@
 #include <utility>
 
 #include "store/base/cli11/cli11.hh"
+#include "store/base/cli11/suggestion.hh"
 #include "store/base/error_text.hh"
 #include "store/base/text.hh"
-#include "tools/vxs/cli/suggestion.hh"
 
 namespace vxs::tools {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/vxs/cli/suggestion.hh"
+#include "store/base/cli11/suggestion.hh"
 
 #include <fmt/format.h>
 
