@@ -125,9 +125,6 @@ struct Config {
   std::string copies_dir;
   /// Maximum total size of those copies, with the same meaning as `history_max_size`.
   KeepFree copies_max_size{.percent = 20, .mib = 32768};
-  /// Describes the first unknown key in [replication] or [ha-store], which stops
-  /// vxenstored-replicate but not the daemon. Empty if there is none.
-  std::string pool_error;
   /// -m: the domain in which the daemon runs.
   DomId store_domid = 0;
   /// -p: the privileged control domain.

@@ -89,6 +89,15 @@ class ConfigReader {
     error_ = invalid(location_of(path_, location) + ": " + message).value();
   }
 
+  /// Implements config::describe_unknown_key().
+  std::string describe_other_key(std::string_view prefix, std::string_view key,
+                                 std::vector<std::string_view> candidates) {
+    prefix_ = prefix;
+    key_ = key;
+    candidates_ = std::move(candidates);
+    return describe_unknown_key(toml::table());
+  }
+
  private:
   using KeyHandler = void (ConfigReader::*)(const toml::node&);
 
@@ -217,29 +226,9 @@ class ConfigReader {
     if (key_is("copies-max-size")) {
       return read_parsed(node, parse_space_limit, kSpaceLimitSyntax, config_.copies_max_size);
     }
-    check_pool_key(node, {"etcd", "ca", "cert", "key", "insecure", "name", "lock-dir", "vms",
-                          "interval", "allow-duplicates", "fence", "fence-timeout"});
   }
 
-  void ha_store_key(const toml::node& node) {
-    check_pool_key(node,
-                   {"name", "store", "request-timeout", "run-dir", "state-dir", "listen", "ttl"});
-  }
-
-  /// Warns unless the current key is one of `options`, whose values vxenstored-replicate validates.
-  void check_pool_key(const toml::node& node, std::initializer_list<std::string_view> options) {
-    if (std::ranges::any_of(options, [this](std::string_view name) { return key_is(name); }))
-      return;
-    const std::string key = prefix_ + std::string(key_);
-    const std::string location = location_of(path_, node.source());
-    if (is_removed_key(key)) {
-      config_.warnings.push_back(
-          fmt::format("{}: '{}' has been removed and is ignored", location, key));
-      return;
-    }
-    config_.warnings.push_back(location + ": " + describe_unknown_key(node));
-    if (config_.pool_error.empty()) config_.pool_error = config_.warnings.back();
-  }
+  void ha_store_key(const toml::node& /*node*/) {}  // See pool_settings.hh.
 
   void trace_key(const toml::node& node) {
     if (key_is("file")) return read_path(node, config_.trace_file);
@@ -461,14 +450,10 @@ ConfigFiles split_settings(const ConfigFile& file) {
   return settings;
 }
 
-bool is_removed_key(std::string_view key) noexcept {
-  return key == "replication.journal" || key == "replication.budget" ||
-         key == "replication.vm-keys";
-}
-
-bool is_copies_key(std::string_view key) noexcept {
-  return key == "replication.share-history" || key == "replication.copies-dir" ||
-         key == "replication.copies-max-size";
+std::string describe_unknown_key(std::string_view prefix, std::string_view key,
+                                 std::vector<std::string_view> candidates) {
+  Config unused;
+  return ConfigReader({}, unused).describe_other_key(prefix, key, std::move(candidates));
 }
 
 Result<Config> parse_files(const ConfigFiles& files, Config defaults) {

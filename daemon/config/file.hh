@@ -1,6 +1,7 @@
 // Parses the TOML of the configuration files. Performs no I/O. Errors start with "FILE:LINE: ".
 #pragma once
 
+#include <array>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -16,13 +17,14 @@ namespace vxs::config {
 /// wrong type or an invalid value.
 [[nodiscard]] Result<Config> parse_files(const ConfigFiles& files, Config defaults);
 
-/// Returns whether a key, such as "replication.journal", only causes a warning. The previous
-/// release accepted these keys, and an unknown key would prevent all disk locks.
-[[nodiscard]] bool is_removed_key(std::string_view key) noexcept;
+/// The keys in [replication] that are part of Config. pool_settings.hh parses the others.
+inline constexpr std::array<std::string_view, 3> kCopiesKeys{
+    "replication.share-history", "replication.copies-dir", "replication.copies-max-size"};
 
-/// Returns whether a key in [replication], such as "replication.copies-dir", is part of Config. The
-/// others are options of vxenstored-replicate.
-[[nodiscard]] bool is_copies_key(std::string_view key) noexcept;
+/// Returns the error message for `key` in the table `prefix`, such as "ha-store.". It suggests the
+/// same key in one of the daemon's tables, or the closest of `candidates`.
+[[nodiscard]] std::string describe_unknown_key(std::string_view prefix, std::string_view key,
+                                               std::vector<std::string_view> candidates);
 
 /// One `key = value` of a configuration file.
 struct Assignment {

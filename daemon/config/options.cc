@@ -22,6 +22,7 @@
 #include <vector>
 
 #include "daemon/config/file.hh"
+#include "daemon/config/pool_settings.hh"
 #include "daemon/config/runtime_directory.hh"
 #include "daemon/config/values.hh"
 #include "protocol/escape.hh"
@@ -392,6 +393,15 @@ std::string format_assignments(const std::vector<Assignment>& assignments) {
   return text;
 }
 
+/// The daemon only warns about the pool's settings, because it does not use them.
+void add_pool_warnings(Config& config) {
+  if (const auto error = find_pool_error(config.files)) config.warnings.push_back(*error);
+  if (const auto assignments = list_assignments(config.files)) {
+    const ParsedPoolSettings pool = parse_pool_settings(*assignments);
+    config.warnings.insert(config.warnings.end(), pool.warnings.begin(), pool.warnings.end());
+  }
+}
+
 /// The command line is parsed twice: first to find the configuration file, and then again to
 /// override the values from that file.
 class CommandLine {
@@ -499,6 +509,7 @@ Result<Config, EarlyExit> parse_config(int argc, const char* const* argv,
   if (!files) return tl::make_unexpected(config_error(files.error().text()));
   auto config = command_line.build_config(environment, *files);
   if (!config) return tl::make_unexpected(config_error(config.error().text()));
+  add_pool_warnings(*config);
   return *std::move(config);
 }
 
@@ -549,6 +560,7 @@ std::optional<EarlyExit> check_config(int argc, const char* const* argv,
     return config_error("invalid state-dir '" + config->state_dir + "': not a directory");
   if (const auto usable = check_runtime_paths(*config); !usable)
     return config_error(usable.error().text());
+  if (const auto error = find_pool_error(config->files)) return config_error(*error);
   const std::string prefix = std::string(kProgram) + ": ";
   std::string text;
   for (const std::string& warning : config->warnings)
@@ -556,14 +568,6 @@ std::optional<EarlyExit> check_config(int argc, const char* const* argv,
   for (const auto& [key, values, location, overridden_at] : *assignments) {
     if (overridden_at.empty()) continue;
     text += fmt::format("{}note: {} overrides '{}' in {}\n", prefix, overridden_at, key, location);
-  }
-  for (const std::string table : {"replication", "ha-store"}) {
-    const auto is_in_table = [&](const Assignment& entry) {
-      return entry.key.starts_with(table + '.');
-    };
-    if (std::ranges::none_of(*assignments, is_in_table)) continue;
-    text += fmt::format("{}note: [{}] was not checked in full; vxenstored-replicate validates it\n",
-                        prefix, table);
   }
   text += prefix + "configuration is valid (" + file_names(config->files) + ")\n";
   return EarlyExit{text, 0};

@@ -79,4 +79,9 @@ Result<EtcdUrl> parse_etcd_url(std::string_view url, bool insecure) {
   return EtcdUrl{std::move(target), tls};
 }
 
+Result<void> check_key_paths(std::string_view cert, std::string_view key) {
+  if (cert.empty() != key.empty()) return invalid("cert and key must be set together");
+  return {};
+}
+
 }  // namespace vxs::config

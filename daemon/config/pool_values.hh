@@ -13,6 +13,10 @@ namespace vxs::config {
 /// commands.
 [[nodiscard]] bool is_valid_name(std::string_view text) noexcept;
 
+/// Describes the valid names, for error messages.
+inline constexpr std::string_view kNameSyntax =
+    "1 to 64 letters, digits, '-', '_' or '.', not starting with '-' or '.'";
+
 /// Parses HOST or HOST:PORT, with an IPv6 address in brackets. Returns "HOST:PORT", in which the
 /// port defaults to 2390.
 [[nodiscard]] Result<std::string> parse_address(std::string_view text);
@@ -28,5 +32,8 @@ struct EtcdUrl {
 [[nodiscard]] std::string format_etcd_url(const EtcdUrl& url);
 /// Returns whether "host:port" can be reached only from this host.
 [[nodiscard]] bool is_loopback(std::string_view target);
+
+/// Fails if only one of the paths of a client certificate and its key is empty.
+[[nodiscard]] Result<void> check_key_paths(std::string_view cert, std::string_view key);
 
 }  // namespace vxs::config

@@ -13,8 +13,8 @@
 #include <utility>
 
 #include "daemon/client/query/queries.hh"
-#include "daemon/config/file.hh"
 #include "daemon/config/options.hh"
+#include "daemon/config/pool_settings.hh"
 #include "daemon/config/runtime_directory.hh"
 #include "daemon/config/salvage.hh"
 #include "daemon/config/settings.hh"
@@ -62,16 +62,13 @@ Result<void> check_daemon_is_local(const std::string& socket) {
                   *domid));
 }
 
-/// Reads the settings that only the replicator validates.
 void read_pool_settings(const config::ConfigFiles& files, Location& location) {
-  location.host_name = daemon::host_name();
   const auto assignments = config::list_assignments(files);
-  if (!assignments) return;
-  for (const config::Assignment& entry : *assignments) {
-    if (!entry.overridden_at.empty() || entry.values.empty()) continue;
-    if (entry.key == "replication.etcd") location.is_in_pool = true;
-    if (entry.key == "replication.name") location.host_name = entry.values.front();
-  }
+  const config::PoolSettings pool =
+      assignments ? config::parse_pool_settings(*assignments).settings : config::PoolSettings();
+  location.is_in_pool = !pool.etcd.empty();
+  location.host_name = pool.name.empty() ? daemon::host_name() : pool.name;
+  location.pool_error = config::find_pool_error(files).value_or("");
 }
 
 Result<config::Config> read_configuration(const CommonOptions& common, InvalidFiles invalid_files) {
@@ -379,7 +376,6 @@ Result<Location> Source::locate(StateDirAccess access, const Result<client::Stat
   found.copies_dir = config.copies_dir;
   read_pool_settings(config.files, found);
   found.config_error = config::fault_of(config.files);
-  found.pool_error = config.pool_error;
   found.config_option = common_.config;
   if (copy_) {
     found.history_dir = copy_->directory;

@@ -44,7 +44,7 @@ struct Location {
   DomId store_domid = 0, control_domid = 0;
   bool is_in_pool = false;                    ///< The configuration has etcd endpoints.
   std::optional<std::string> config_error{};  ///< The first error in the files.
-  std::string pool_error{};                   ///< See Config::pool_error.
+  std::string pool_error{};                   ///< See config::find_pool_error(); may be empty.
   std::string config_option;                  ///< The file that --config names, if any.
   std::string host_name{};                    ///< This host's name in a pool.
   std::string copies_dir{};                   ///< Has the copies of other hosts' histories.

@@ -183,8 +183,8 @@ class ProblemFinder {
     if (!at_start && !current) {
       if (health_.location.pool_error.empty()) return;
       return add("config-invalid", "The configuration is invalid: " + health_.location.pool_error,
-                 "Correct or remove the key. Until then, this host cannot lock disks or start the "
-                 "pool's services.");
+                 "Correct or remove the key. Until then, this host may be unable to lock disks or "
+                 "to start the pool's services.");
     }
     const std::string& file = health_.location.config_option;
     add("config-invalid",

@@ -254,16 +254,8 @@ TEST_F(File, UnknownKeysAreErrorsWithFileAndLine) {
   EXPECT_THAT(file_error("\n[sheep]\nfoo = 2\n"), HasSubstr(":2: unknown key 'sheep'"));
 }
 
-// vxenstored-replicate reads the same file and validates its own keys.
-TEST_F(File, IgnoresReplicatorTables) {
-  const auto result = parse_files(
-      {{"/f", "[replication]\netcd = ['http://[::1]:2379']\njournal = true\n[ha-store]\na = 1\n"}},
-      {});
-  ASSERT_TRUE(result) << result.error().message;
-  EXPECT_THAT(
-      result->warnings,
-      testing::Contains(testing::HasSubstr("/f:3: 'replication.journal' has been removed")));
-  EXPECT_EQ(result->pool_error, "/f:5: unknown key 'ha-store.a'");
+TEST_F(File, LeavesThePoolsKeysToTheirOwnParser) {
+  EXPECT_TRUE(parse_files({{"/f", "[replication]\netcd = 1\n[ha-store]\na = 1\nttl = 3\n"}}, {}));
   EXPECT_EQ(file_error("[replication]\nshare-history = 1\n"),
             ":2: invalid value '1' for 'replication.share-history': expected true or false, "
             "without quotes");

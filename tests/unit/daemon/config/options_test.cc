@@ -268,7 +268,7 @@ TEST_F(Options, CheckConfigReportsResult) {
   EXPECT_THAT(check({"--check-config", "--config",
                      write_file("[replication]\nbogus = 1\n", "other.toml").c_str()})
                   .message,
-              HasSubstr("[replication] was not checked"));
+              HasSubstr(":2: unknown key 'replication.bogus'"));
   EXPECT_EQ(check({"--check-config", "--ha-store", "--xen=on"}).exit_code, 1);
   environment_.default_config_file = write_file("\nxen = 'maybe'\n");
   const EarlyExit invalid = check({"--check-config"});
