@@ -79,8 +79,8 @@ class AgentHost final : public Host {
 };
 
 /// Returns true after a signal, and false if this machine turns out to be a witness.
-Result<bool> run_host(Context& context, const AgentOptions& options, const std::string& socket,
-                      CopyService& copies) {
+Result<bool> run_host(Context& context, const config::PoolSettings& options,
+                      const std::string& socket, CopyService& copies) {
   const auto env = make_posix_env();
   Agent agent({.store = context.options.name,
                .host = context.options.name,
@@ -110,12 +110,12 @@ void run_lock_sync(const std::stop_token& stop, const Options& options) {
   if (!result) spdlog::error("cannot synchronise the disk locks: {}", result.error().text());
 }
 
-Result<void> run_services(Context& context, const AgentOptions& options,
+Result<void> run_services(Context& context, const config::PoolSettings& options,
                           const config::Config& daemon) {
   CopyService copies({.name = context.options.name,
                       .etcd = context.options.etcd,
                       .config_file = context.options.config,
-                      .ha_state_dir = context.options.ha_state_dir},
+                      .ha_state_dir = options.ha_store.state_dir},
                      daemon);
   const std::jthread monitor(monitor_pool, std::cref(context.options), options.vms,
                              daemon.socket_path, std::cref(copies));
@@ -135,9 +135,7 @@ Result<void> run_services(Context& context, const AgentOptions& options,
   return {};
 }
 
-}  // namespace
-
-int run(Context& context, const AgentOptions& options) {
+int run(Context& context, const config::PoolSettings& options) {
   const auto daemon = context.options.daemon_config();
   if (!daemon) return report_error(kExitUsage, daemon.error());
   // Selects the socket that libxenstore uses.
@@ -146,6 +144,34 @@ int run(Context& context, const AgentOptions& options) {
   const Result<void> result = run_services(context, options, *daemon);
   logging::stop();
   return result ? kExitOk : report_error(kExitRefused, result.error());
+}
+
+}  // namespace
+
+Command agent_command() {
+  Command command("agent", "Publish this host's heartbeat, VMs and locks");
+  command.notes = "Runs until it receives a signal.\n";
+  command.examples = {"vxenstored-replicate agent --interval 2s"};
+  command.add_setting("--vms,!--no-vms", "replication.vms",
+                      "Publish the list of running VMs; --no-vms disables it (default: on)");
+  command
+      .add_setting("--interval", "replication.interval",
+                   "Send a heartbeat at this interval (default: 1s)")
+      .takes("DURATION");
+  command
+      .add_setting(
+          "--allow-duplicates", "replication.allow-duplicates",
+          "Let the VMs with these names share a name or a writable disk with VMs on other hosts")
+      .takes("GLOB...")
+      .many();
+  command.prepare = [](Options& common) -> Result<void> {
+    common.etcd.call_timeout = common.pool.interval;
+    common.etcd.timeout_setting = "interval in [replication] to at least twice its latency";
+    return {};
+  };
+  command.action = [](Context& context) { return run(context, context.options.pool); };
+  command.handles_signals = true;
+  return command;
 }
 
 }  // namespace vxs::replication

@@ -4,7 +4,7 @@
 
 #include <cstdio>
 
-#include "daemon/client/pool_queries.hh"
+#include "daemon/client/pool_commands.hh"
 #include "daemon/config/config.hh"
 #include "store/base/error_text.hh"
 #include "store/base/shell_text.hh"

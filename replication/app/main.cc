@@ -2,9 +2,8 @@
 #include <cstdio>
 #include <cstdlib>
 #include <string>
-#include <variant>
 
-#include "replication/app/commands.hh"
+#include "replication/app/command_line.hh"
 
 // LeakSanitizer defines this, and would call it from an exit handler.
 // NOLINTNEXTLINE(bugprone-reserved-identifier,readability-identifier-naming)
@@ -13,29 +12,22 @@ extern "C" [[gnu::weak]] void __lsan_do_leak_check();
 namespace vxs::replication {
 namespace {
 
-template <typename... Commands>
-bool is_one_of(const Options& options) {
-  return (std::holds_alternative<Commands>(options.command) || ...);
-}
-
 int run_command_line(int argc, char** argv) {
-  const auto options = parse_command_line(argc, argv);
-  if (!options) {
-    std::fputs(options.error().message.c_str(), options.error().exit_code == 0 ? stdout : stderr);
-    return options.error().exit_code;
+  const auto invocation = parse_command_line(argc, argv);
+  if (!invocation) {
+    const auto& [exit_code, message] = invocation.error();
+    std::fputs(message.c_str(), exit_code == kExitOk ? stdout : stderr);
+    return exit_code;
   }
+  const auto& [options, command] = *invocation;
   const Signals signals;  // must be created before gRPC starts its threads
-  if (is_one_of<StatusOptions, VmsOptions, CopiesOptions, LocksOptions, ReleaseOptions,
-                LockOptions>(*options)) {
-    Signals::unblock();
-  }
-  const auto etcd = connect(options->etcd);
-  if (const auto* lock = std::get_if<LockOptions>(&options->command); lock != nullptr && !etcd) {
-    return run_without_etcd(*options, *lock, etcd.error().text());
-  }
+  if (!command.handles_signals) Signals::unblock();
+  const auto etcd = connect(options.etcd);
+  if (!etcd && command.action_without_etcd)
+    return command.action_without_etcd(options, etcd.error().text());
   if (!etcd) return report_error(kExitUsage, etcd.error());
-  Context context{*options, **etcd, signals};
-  return std::visit([&](const auto& command) { return run(context, command); }, options->command);
+  Context context{options, **etcd, signals};
+  return command.action(context);
 }
 
 }  // namespace

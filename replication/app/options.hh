@@ -1,68 +1,21 @@
-// Parses the options of vxenstored-replicate from the command line and the configuration file.
+// The options that the commands of vxenstored-replicate share, and their values from the
+// configuration files.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
-#include <optional>
+#include <map>
 #include <string>
-#include <variant>
 #include <vector>
 
 #include "daemon/config/config.hh"
-#include "replication/app/usage.hh"
+#include "daemon/config/pool_settings.hh"
 #include "replication/grpc/client.hh"
-#include "replication/ha/service/serve_options.hh"
 #include "replication/locks/host_locks.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {
 
-/// `agent`: publishes this host's heartbeat, VMs and locks.
-struct AgentOptions {
-  bool vms = true;  ///< publish the VM list
-  std::chrono::milliseconds interval{1000};
-  /// Globs for the names of VMs that may share a name or a writable disk with a VM on another host.
-  std::vector<std::string> allow_duplicates;
-};
-/// `pool status`: prints the hosts, the HA store and the problems.
-struct StatusOptions {
-  bool json = false;
-};
-/// `pool vms`: lists the VMs and their hosts.
-struct VmsOptions {
-  std::string pattern;  ///< glob for VM names or UUIDs; empty matches all
-  std::string host;     ///< empty for all hosts
-  bool last_boot = false;
-  bool json = false;
-};
-/// `pool watch`: prints the VMs, then each change.
-struct WatchOptions {};
-/// `pool bootstrap`: creates an HA store in etcd from a journal.
-struct BootstrapOptions {
-  std::string store;
-  std::string journal_dir;                    ///< empty to use the daemon's journal directory
-  std::optional<std::uint64_t> replace_term;  ///< overwrite an existing store that has this term
-};
-/// `pool transfer`: moves the leadership of an HA store to another member.
-struct TransferOptions {
-  std::string store;
-  std::string host;  ///< empty for any member
-  std::chrono::milliseconds timeout{60'000};
-};
-/// `pool recover`: shows or ends the recovery of an HA store after etcd has lost data.
-struct RecoverOptions {
-  std::string store;
-  bool accept_loss = false;
-  std::string host;  ///< the member whose journal to keep; empty for the journal in etcd
-  std::chrono::milliseconds timeout{60'000};
-};
-/// `pool copies`: lists the copies of the hosts' histories, unless one of the changes is selected.
-struct CopiesOptions {
-  bool enable = false;
-  std::vector<std::string> servers;
-  std::string deleted_host;
-  bool json = false;
-};
 /// `pool locks`: lists the disk locks.
 struct LocksOptions {
   bool json = false;
@@ -73,7 +26,7 @@ struct ReleaseOptions {
   std::string disk;  ///< empty for all of the host's disks
   bool already_fenced = false;
   std::string fence;  ///< shell command in which {host} expands to a host; may be empty
-  std::chrono::milliseconds fence_timeout{60'000};  ///< the command is killed after this time
+  std::chrono::milliseconds fence_timeout{};  ///< the command is killed after this time
 };
 /// `pool confirm`: confirms the etcd cluster on the administrator's word.
 struct ConfirmOptions {
@@ -89,11 +42,6 @@ struct LockOptions {
   Attachment attachment;      ///< for kAttach, without `disk`; only `device` for kDetach
   bool is_rebooting = false;  ///< for kDetach
   bool is_saved = false;      ///< for kDetach
-};
-
-struct RecordsOptions {
-  std::string action;
-  std::string machine;  ///< a line that the action `machines` prints
 };
 
 /// The settings of this host's disk locks, which several commands share.
@@ -113,11 +61,8 @@ struct Options {
   std::string config = vxs::config::kDefaultConfigFile;
   vxs::config::ConfigFiles files;  ///< that file and its drop-ins
   HostLockOptions locks;
-  std::string ha_state_dir;  ///< ServeOptions::state_dir, for the other commands
-  std::variant<AgentOptions, ServeOptions, StatusOptions, VmsOptions, WatchOptions,
-               BootstrapOptions, TransferOptions, RecoverOptions, LocksOptions, ReleaseOptions,
-               LockOptions, RecordsOptions, CopiesOptions, ConfirmOptions>
-      command;
+  vxs::config::PoolSettings pool;  ///< from those files and the command line
+  bool json = false;               ///< for the subcommands of `pool`
 
   /// Returns the configuration of this host's daemon. The socket path also applies to a stock
   /// daemon. Fails if the daemon's keys are invalid.
@@ -133,7 +78,15 @@ struct Options {
   }
 };
 
-/// Parses the command line, and then the configuration files for the options that it did not set.
-[[nodiscard]] Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv);
+struct SettingSources {
+  /// The values from the command line, by the key that they override.
+  std::map<std::string, std::vector<std::string>> overrides;
+  bool requires_file = false;  ///< Options::config or one of its drop-ins must exist
+  bool is_query = false;       ///< only warn about invalid settings
+};
+
+/// Completes `options` from the files that `options.config` selects. Fails if no etcd endpoint is
+/// configured.
+[[nodiscard]] Result<void> read_settings(Options& options, const SettingSources& sources);
 
 }  // namespace vxs::replication

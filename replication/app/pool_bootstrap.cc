@@ -1,6 +1,9 @@
 // `vxs pool bootstrap`: creates an HA store in etcd from a journal directory.
 #include <fmt/format.h>
 
+#include <limits>
+#include <optional>
+
 #include "replication/app/commands.hh"
 #include "replication/app/driver.hh"
 #include "replication/ha/bootstrap.hh"
@@ -8,6 +11,12 @@
 
 namespace vxs::replication {
 namespace {
+
+struct BootstrapOptions {
+  std::string store;
+  std::string journal_dir;                    ///< empty to use the daemon's journal directory
+  std::optional<std::uint64_t> replace_term;  ///< overwrite an existing store that has this term
+};
 
 /// The TTL is long so that no host fails over while this command uploads the journal.
 constexpr Time kTtl = std::chrono::seconds(10);
@@ -29,8 +38,6 @@ class BootstrapHost final : public Host {
   const Signals& signals_;
   bool was_interrupted_ = false;
 };
-
-}  // namespace
 
 int run(Context& context, const BootstrapOptions& options) {
   std::string directory = options.journal_dir;
@@ -72,6 +79,27 @@ int run(Context& context, const BootstrapOptions& options) {
   fmt::print("bootstrapped store {} at #{} (term {})\n", options.store, bootstrap.key().seq,
              bootstrap.key().term);
   return kExitOk;
+}
+
+}  // namespace
+
+Command pool_bootstrap_command() {
+  Command command = Command::of_pool("bootstrap");
+  command.examples = {"vxs pool bootstrap ha --journal-dir /run/vxenstored-ha/journal"};
+  BootstrapOptions& options = command.runs<BootstrapOptions>(run);
+  command.add("STORE", name_parser(options.store), "Create the store under this name").required();
+  command
+      .add("--journal-dir", &options.journal_dir,
+           "Read the journal from DIR (default: the daemon's)")
+      .takes("DIR");
+  const auto set_term = [&options](std::uint64_t term) { options.replace_term = term; };
+  command
+      .add("--replace",
+           cli11::integer_parser(set_term, 1, std::numeric_limits<std::uint64_t>::max()),
+           "Overwrite the existing store if its term is TERM")
+      .takes("TERM");
+  command.handles_signals = true;
+  return command;
 }
 
 }  // namespace vxs::replication

@@ -21,6 +21,13 @@
 namespace vxs::replication {
 namespace {
 
+/// The command lists the copies, unless one of these changes is selected.
+struct CopiesOptions {
+  bool enable = false;
+  std::vector<std::string> servers;
+  std::string deleted_host;
+};
+
 constexpr const char* kCopyLayout =
     "{HOST:<20} {SERVER:<20} {STATE:<12} {AGE:>8} {SEQ:>12} {SIZE:>10}{}\n";
 
@@ -154,18 +161,41 @@ int list_copies(Context& context, bool json) {
   return status;
 }
 
-}  // namespace
-
 int run(Context& context, const CopiesOptions& options) {
   if (!options.deleted_host.empty()) {
     const auto deleted = delete_copies(context, options.deleted_host);
     return deleted ? kExitOk
                    : context.report_failure("cannot delete the copies: ", deleted.error());
   }
-  if (!options.enable && options.servers.empty()) return list_copies(context, options.json);
+  if (!options.enable && options.servers.empty()) return list_copies(context, context.options.json);
   const auto changed = change_servers(context, options.servers);
   return changed ? kExitOk
                  : context.report_failure("cannot select the history servers: ", changed.error());
+}
+
+}  // namespace
+
+Command pool_copies_command() {
+  Command command = Command::of_pool("copies");
+  command.examples = {"vxs pool copies                  List each copy with its age and size",
+                      "vxs pool copies --enable         Keep the copies wherever etcd runs",
+                      "vxs pool copies --delete host-a  Delete the history of a removed host"};
+  CopiesOptions& options = command.runs<CopiesOptions>(run);
+  command.add("--enable", &options.enable, "Keep the copies on the machines that run etcd");
+  command.add("--servers", name_parser(options.servers), "Keep the copies on these machines")
+      .takes("NAME...")
+      .many(',')
+      .excludes("--enable");
+  command
+      .add("--delete", name_parser(options.deleted_host),
+           "Delete all copies of this host's history")
+      .takes("HOST")
+      .excludes("--enable")
+      .excludes("--servers");
+  command.is_query = [&options] {
+    return !options.enable && options.servers.empty() && options.deleted_host.empty();
+  };
+  return command;
 }
 
 }  // namespace vxs::replication

@@ -17,6 +17,20 @@
 namespace vxs::replication {
 namespace {
 
+struct TransferOptions {
+  std::string store;
+  std::string host;  ///< empty for any member
+  std::chrono::milliseconds timeout{60'000};
+};
+
+struct RecoverOptions {
+  std::string store;
+  bool accept_loss = false;
+  bool from_etcd = false;
+  std::string host;  ///< the member whose journal to keep; empty for the journal in etcd
+  std::chrono::milliseconds timeout{60'000};
+};
+
 /// Reads and writes the keys of one HA store, within the time limit of a command.
 class StoreSession {
  public:
@@ -209,7 +223,16 @@ int to_exit_status(const Context& context, const Result<void>& result) {
       result.error().text());
 }
 
-}  // namespace
+void add_leadership_options(Command& command, std::chrono::milliseconds& timeout) {
+  command.add_setting("--store", "ha-store.name", "Select the store (default: name in [ha-store])")
+      .takes("NAME");
+  command
+      .add("--timeout",
+           cli11::duration_parser(timeout, {std::chrono::milliseconds(100), std::chrono::hours(1)}),
+           "Wait this long for the new leader (default: 60s)")
+      .takes("DURATION");
+  command.handles_signals = true;
+}
 
 int run(Context& context, const TransferOptions& options) {
   return to_exit_status(context, transfer_leadership(context, options));
@@ -217,6 +240,43 @@ int run(Context& context, const TransferOptions& options) {
 
 int run(Context& context, const RecoverOptions& options) {
   return to_exit_status(context, recover_store(context, options));
+}
+
+}  // namespace
+
+Command pool_transfer_command() {
+  Command command = Command::of_pool("transfer");
+  command.notes = "Waits until the new leader is serving. The old leader remains a member.\n";
+  command.examples = {"vxs pool transfer         Move the leadership to any other member",
+                      "vxs pool transfer host-b  Move it to host-b"};
+  TransferOptions& options = command.runs<TransferOptions>(run);
+  command.add("HOST", name_parser(options.host), "Make this member the leader");
+  add_leadership_options(command, options.timeout);
+  command.prepare = [&options](Options& common) -> Result<void> {
+    options.store = common.pool.ha_store.store;
+    return {};
+  };
+  return command;
+}
+
+Command pool_recover_command() {
+  Command command = Command::of_pool("recover");
+  command.notes =
+      "Without --accept-loss, prints the newest state of each member and changes\nnothing.\n";
+  command.examples = {"vxs pool recover", "vxs pool recover --accept-loss --from host-a"};
+  RecoverOptions& options = command.runs<RecoverOptions>(run);
+  command.add("--accept-loss", &options.accept_loss,
+              "Resume although acknowledged writes may be lost");
+  command.add("--from", name_parser(options.host), "Keep the journal of this member").takes("HOST");
+  command.add("--from-etcd", &options.from_etcd, "Keep the journal in etcd");
+  add_leadership_options(command, options.timeout);
+  command.prepare = [&options](Options& common) -> Result<void> {
+    options.store = common.pool.ha_store.store;
+    const int sources = (options.from_etcd ? 1 : 0) + (options.host.empty() ? 0 : 1);
+    if (sources == (options.accept_loss ? 1 : 0)) return {};
+    return invalid("--accept-loss must be combined with either --from HOST or --from-etcd");
+  };
+  return command;
 }
 
 }  // namespace vxs::replication

@@ -121,16 +121,14 @@ void print_status_json(const PoolSnapshot& snapshot, const client::PoolStatus& s
                              {{"message", status.summary()}, {"notice", or_null(notice)}}));
 }
 
-}  // namespace
-
-int run(Context& context, const StatusOptions& options) {
+int run_status(Context& context) {
   PoolSnapshot snapshot;
   client::PoolStatus status = check_until_settled(context, snapshot);
   for (client::PoolProblem& problem : status.problems) {
     problem.message = with_config(context.options.config, problem.message);
     problem.advice = with_config(context.options.config, problem.advice);
   }
-  (options.json ? print_status_json : print_status)(
+  (context.options.json ? print_status_json : print_status)(
       snapshot, status, copies_notice(snapshot, context.options.config));
   std::fflush(stdout);
   if (!snapshot.contents) return context.report_error(kExitUnavailable, snapshot.contents.error());
@@ -138,6 +136,15 @@ int run(Context& context, const StatusOptions& options) {
     return problem.kind.severity == client::Severity::kInfo;
   };
   return std::ranges::all_of(status.problems, is_info) ? kExitOk : kExitRefused;
+}
+
+}  // namespace
+
+Command pool_status_command() {
+  Command command = Command::of_pool("status");
+  command.examples = {"vxs pool status --json"};
+  command.action = run_status;
+  return command;
 }
 
 }  // namespace vxs::replication

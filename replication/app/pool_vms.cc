@@ -22,6 +22,13 @@
 namespace vxs::replication {
 namespace {
 
+struct VmsOptions {
+  std::string pattern;  ///< glob for VM names or UUIDs; empty matches all
+  std::string host;     ///< empty for all hosts
+  bool last_boot = false;
+  bool json = false;
+};
+
 using Hosts = std::vector<PoolStore>;
 
 /// Polling interval of `vxs pool watch`.
@@ -183,8 +190,6 @@ int print_host_vms(Context& context, const Hosts& hosts, const VmsOptions& optio
   return status;
 }
 
-}  // namespace
-
 int run(Context& context, const VmsOptions& options) {
   const auto hosts = read_hosts(context.etcd, options.last_boot);
   if (!hosts) return context.report_error(kExitUnavailable, hosts.error());
@@ -194,7 +199,7 @@ int run(Context& context, const VmsOptions& options) {
   return current ? status : context.report_error(kExitUnavailable, current.error());
 }
 
-int run(Context& context, const WatchOptions& /*options*/) {
+int run_watch(Context& context) {
   std::map<std::string, Json> printed;        // keyed by host and UUID
   std::map<std::string, std::string> errors;  // the last error of each host
   Hosts hosts;  // the last known state, which ages while etcd is unavailable
@@ -238,6 +243,35 @@ int run(Context& context, const WatchOptions& /*options*/) {
   } while (wait_readable({context.signals.fd()}, now() + kWatchInterval),
            !context.signals.consume());
   return kExitOk;
+}
+
+}  // namespace
+
+Command pool_vms_command() {
+  Command command = Command::of_pool("vms");
+  command.examples = {"vxs pool vms 'web*'         Find the hosts that run these VMs",
+                      "vxs pool vms --host host-a  List the last known VMs of host-a",
+                      "vxs pool vms --json         Print one JSON object per VM"};
+  VmsOptions& options = command.runs<VmsOptions>(run);
+  command.add("PATTERN", &options.pattern, "Match VM names or UUIDs against this glob");
+  command
+      .add("--host", name_parser(options.host),
+           "List only this host's VMs, even if it is unreachable")
+      .takes("NAME");
+  command.add("--last-boot", &options.last_boot, "List the VMs that ran before the last reboot");
+  command.prepare = [&options](Options& common) -> Result<void> {
+    options.json = common.json;
+    return {};
+  };
+  return command;
+}
+
+Command pool_watch_command() {
+  Command command = Command::of_pool("watch");
+  command.examples = {"vxs pool watch | jq .vm"};
+  command.action = run_watch;
+  command.handles_signals = true;
+  return command;
 }
 
 }  // namespace vxs::replication

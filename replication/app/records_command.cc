@@ -18,6 +18,11 @@
 namespace vxs::replication {
 namespace {
 
+struct RecordsOptions {
+  std::string action;
+  std::string machine;  ///< a line that the action `machines` prints
+};
+
 /// Returns the prefixes of the keys that only this machine writes.
 std::vector<std::string> own_key_prefixes(const PoolMachine& machine) {
   const std::string reports = lock_reports_request(machine.name).from;
@@ -158,8 +163,6 @@ constexpr std::array kRecordsActions{
     RecordsAction{"keep-locks", keep_locks, false},
 };
 
-}  // namespace
-
 int run(Context& context, const RecordsOptions& options) {
   Signals::unblock();
   const std::vector<std::string_view> words = split(options.machine, '\t');
@@ -173,6 +176,19 @@ int run(Context& context, const RecordsOptions& options) {
   }
   const Result<void> result = action->run(context.etcd, machine);
   return result ? kExitOk : report_failure("", result.error());
+}
+
+}  // namespace
+
+Command records_command() {
+  Command command("records", "Access the pool's keys for the set-up commands");
+  command.notes = "This interface is internal, and may change in any version.\n";
+  command.examples = {"vxenstored-replicate records machines"};
+  RecordsOptions& options = command.runs<RecordsOptions>(run);
+  command.add("ACTION", &options.action, "Perform this action").required();
+  command.add("MACHINE", &options.machine, "Apply it to this line of 'machines'");
+  command.handles_signals = true;
+  return command;
 }
 
 }  // namespace vxs::replication

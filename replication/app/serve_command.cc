@@ -24,6 +24,7 @@
 #include "replication/ha/service/leader_marker.hh"
 #include "replication/ha/service/lease_socket.hh"
 #include "replication/ha/service/lineage_file.hh"
+#include "replication/ha/service/serve_options.hh"
 #include "replication/locks/confirmation.hh"
 #include "store/base/result.hh"
 #include "store/base/subprocess.hh"
@@ -267,8 +268,6 @@ config::Config ha_daemon_config(const Options& options, const ServeOptions& serv
   return config;
 }
 
-}  // namespace
-
 int run(Context& context, const ServeOptions& options) {
   if (const auto created = process::make_directory(options.run_dir, 0755); !created) {
     return report_error(kExitUnavailable, created.error());
@@ -322,6 +321,53 @@ int run(Context& context, const ServeOptions& options) {
   if (result) return kExitOk;
   const bool is_invalid = result.error().kind == Error::Kind::kInvalid;
   return report_error(is_invalid ? kExitUsage : kExitUnavailable, result.error());
+}
+
+}  // namespace
+
+Command serve_command() {
+  Command command("serve", "Serve an HA store as its leader, or stand by");
+  command.notes =
+      "Run this command on two or more members of the pool. One becomes the leader,\n"
+      "and the others stand by for failover.\n";
+  command.examples = {"vxenstored-replicate serve --ttl 5s"};
+  command.add_setting("--store", "ha-store.name", "Set the store's name in etcd (default: ha)")
+      .takes("NAME");
+  command
+      .add_setting("--request-timeout", "ha-store.request-timeout",
+                   "Fail a request after this long without the leader (default: 10s, or 4 times "
+                   "the TTL if that is longer)")
+      .takes("DURATION");
+  command
+      .add_setting("--run-dir", "ha-store.run-dir",
+                   "Keep the socket and journal in DIR (default: /run/vxenstored-ha)")
+      .takes("DIR");
+  command
+      .add_setting("--state-dir", "ha-store.state-dir",
+                   "Keep the history in DIR (default: /var/lib/vxenstored-ha)")
+      .takes("DIR");
+  command
+      .add_setting("--listen", "ha-store.listen",
+                   "Accept other members only at this address, with an optional port (default: its "
+                   "registered address, if that is numeric and local)")
+      .takes("ADDRESS");
+  command
+      .add_setting("--ttl", "ha-store.ttl",
+                   "Fail over after this long without a heartbeat from the leader (default: 1.5s)")
+      .takes("DURATION");
+  command.prepare = [](Options& common) -> Result<void> {
+    const ServeOptions& serve = common.pool.ha_store;
+    // A fifth of the TTL leaves time to try other members before this host is presumed dead.
+    common.etcd.call_timeout = serve.ttl / 5;
+    common.etcd.timeout_setting = "ttl in [ha-store] to at least 10 times its latency";
+    // The default directories describe another pool.
+    if (!common.locks.is_synced)
+      common.locks.run_dir = common.locks.state_dir = serve.state_dir + "/locks";
+    return {};
+  };
+  command.action = [](Context& context) { return run(context, context.options.pool.ha_store); };
+  command.handles_signals = true;
+  return command;
 }
 
 }  // namespace vxs::replication

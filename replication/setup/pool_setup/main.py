@@ -15,12 +15,6 @@ from .system import Error, require_programs
 RUN_DIRECTORY = pathlib.Path("/run/vxenstored-pool-setup")
 
 
-def _parse_seconds(text):
-    if not text.removesuffix("s").isdecimal() or not int(text.removesuffix("s")):
-        raise Error(f"invalid timeout {text!r}: expected a positive number of seconds")
-    return int(text.removesuffix("s"))
-
-
 def _parse_host(text):
     name, _, address = text.partition("=")
     return Machine(parse_name(name), parse_address(address), runs_etcd=False)
@@ -32,8 +26,9 @@ def _add_command(parsers, function, goal, description):
                                 allow_abbrev=False)
     parser.set_defaults(plan=function, goal=goal)
     parser.add_argument("--dry-run", action="store_true", help="Show the plan and change nothing")
-    parser.add_argument("--timeout", type=_parse_seconds, default=60, metavar="SECONDS",
-                        help="Wait this long for each operation (default: 60)")
+    # vxs has already converted the duration to seconds.
+    parser.add_argument("--timeout", type=int, default=60, metavar="DURATION",
+                        help="Wait this long for each operation (default: 60s)")
     return parser
 
 

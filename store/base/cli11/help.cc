@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <array>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -14,58 +13,10 @@
 #include "store/base/error_text.hh"
 #include "store/base/text.hh"
 
-namespace vxs::tools {
+namespace vxs::cli11 {
 namespace {
 
 constexpr std::size_t kHelpColumns = 80;
-
-/// Decides between commands that are equally similar to a mistyped name: the earlier one is
-/// suggested. Commands that are not listed come last.
-constexpr std::string_view kSuggestionOrder =
-    "why vms top restore wait watches report web log show ls read diff blame path status "
-    "metrics quota fsck pin redact export import";
-
-/// Placeholders that several commands share. A command's help explains only the ones that it uses.
-constexpr std::array<std::pair<const char*, const char*>, 4> kPlaceholders{{
-    {"REV",
-     "A revision: a sequence number (83, '#83'), commit ID, pin, HEAD, HEAD~3, 23^, or a time (1h, "
-     "'1 hour ago', today, yesterday, 07:24, 2026-11-22T07:24:05, @1700000000)"},
-    {"VM",
-     "A name (web1, web1/7), UUID, domid (7, dom7) or domain instance (dom7#161, web1@07:24)"},
-    {"PATH",
-     "A Xenstore path: absolute, relative to /local/domain/0, or relative to a VM's domain path "
-     "(web1:device/vif/0/state)"},
-    {"AUTHOR",
-     "A client as vxs prints it: a command (xl), a process ('xl[656]'), a VM, 'dom0 kernel' or "
-     "daemon"},
-}};
-
-/// Words that are not commands, and the commands that serve their purpose. `xl list` and
-/// `docker ps` list VMs.
-constexpr auto kEquivalents = std::to_array<std::pair<std::string_view, std::string_view>>({
-    {"activity", "'top time'"},
-    {"at", "'ls --at REV' or 'read --at REV'"},
-    {"cat", "'read'"},
-    {"compare", "'diff'"},
-    {"conflicts", "'log --failed' or 'top conflicts'"},
-    {"diagnose", "'why'"},
-    {"get", "'read'"},
-    {"grep", "'log --grep'"},
-    {"gui", "'web'"},
-    {"history", "'log'"},
-    {"list", "'vms'"},
-    {"names", "'vms --names'"},
-    {"ps", "'vms'"},
-    {"races", "'log --races'"},
-    {"retention", "'status --history'"},
-    {"revert", "'restore'"},
-    {"rm", "the program 'xenstore-rm'"},
-    {"search", "'log --grep'"},
-    {"tree", "'ls'"},
-    {"ui", "'web'"},
-    {"undo", "'restore'"},
-    {"write", "the program 'xenstore-write'"},
-});
 
 /// Pairs of a term and its explanation.
 using HelpRows = std::vector<std::pair<std::string, std::string>>;
@@ -108,10 +59,12 @@ std::vector<const CLI::Option*> visible_options(const CLI::App& command) {
 }
 
 /// Returns the full name of a command, such as "vxs pin add".
-std::string qualified_name(const CLI::App& command) {
+std::string qualified_name(const CLI::App& command, const HelpStyle& style) {
   const CLI::App* const parent = command.get_parent();
-  return parent == nullptr ? command.get_name()
-                           : qualified_name(*parent) + ' ' + command.get_name();
+  const std::string name = parent == nullptr
+                               ? command.get_name()
+                               : qualified_name(*parent, style) + ' ' + command.get_name();
+  return name == style.typed_name.first ? std::string(style.typed_name.second) : name;
 }
 
 std::string command_summary(const CLI::App& command) {
@@ -128,13 +81,33 @@ std::string option_synopsis(const CLI::Option& option) {
   return option.get_name() + ' ' + type.substr(0, type.find(':'));
 }
 
-std::string command_synopsis(const CLI::App& command) {
-  const std::string name = qualified_name(command);
+HelpRows::value_type option_row(const CLI::Option& option) {
+  const std::string synopsis = option_synopsis(option);
+  const bool has_both_names = !option.get_snames().empty() && !option.get_lnames().empty();
+  const std::string prefix = has_both_names               ? '-' + option.get_snames()[0] + ", "
+                             : synopsis.starts_with("--") ? "    "
+                                                          : "";
+  return {prefix + synopsis, option.get_description()};
+}
+
+/// Returns the options that `command` inherits from its ancestors.
+HelpRows inherited_options(const CLI::App& command) {
+  HelpRows rows;
+  for (const CLI::App* app = command.get_parent(); app != nullptr; app = app->get_parent()) {
+    for (const CLI::Option* const option : visible_options(*app)) {
+      if (option != app->get_help_ptr()) rows.push_back(option_row(*option));
+    }
+  }
+  return rows;
+}
+
+std::string command_synopsis(const CLI::App& command, const HelpStyle& style) {
+  const std::string name = qualified_name(command, style);
   if (command.get_parent() == nullptr) return name + " [OPTIONS] COMMAND [ARGS...]";
   if (command.get_prefix_command()) return name + " [OPTIONS] [COMMAND [ARGS...]]";
   std::string forms;
   for (const CLI::App* const subcommand : all_subcommands(command)) {
-    forms += (forms.empty() ? "" : "\n       ") + command_synopsis(*subcommand);
+    forms += (forms.empty() ? "" : "\n       ") + command_synopsis(*subcommand, style);
   }
   if (!forms.empty()) return forms;
   std::string options;
@@ -148,7 +121,10 @@ std::string command_synopsis(const CLI::App& command) {
     if (option->get_expected_max() > 2) text += "...";
     arguments += option->get_required() ? ' ' + text : " [" + text + ']';
   }
-  return name + " [OPTIONS]" + options + arguments;
+  const std::string synopsis = name + " [OPTIONS]" + options + arguments;
+  constexpr std::size_t kLabelColumns = std::string_view("Usage: ").size();
+  if (kLabelColumns + synopsis.size() <= kHelpColumns) return synopsis;
+  return std::string(trim(wrap_help_text(synopsis, kLabelColumns + 4)));
 }
 
 std::string command_list(const CLI::App& command) {
@@ -170,12 +146,15 @@ std::string command_list(const CLI::App& command) {
     const std::string& group = subcommands[i]->get_group();
     rows.emplace_back(subcommands[i]->get_name(), command_summary(*subcommands[i]));
     const bool ends_group = i + 1 == subcommands.size() || subcommands[i + 1]->get_group() != group;
-    if (ends_group) out += help_section(group, std::exchange(rows, {}), width);
+    const bool is_ungrouped = group == command.get_group();  // CLI11's default is inherited.
+    if (ends_group)
+      out += help_section(is_ungrouped ? "Commands" : group, std::exchange(rows, {}), width);
   }
   return out;
 }
 
-std::string describe_unknown_option(const CLI::App& command, const std::string& argument) {
+std::string describe_unknown_option(const CLI::App& command, const std::string& argument,
+                                    const HelpStyle& style) {
   const std::string name = argument.substr(0, argument.find('='));
   if (command.get_option_no_throw(name) != nullptr) {
     return fmt::format("option '{}' must follow '{}'", name, command.get_name());
@@ -187,19 +166,19 @@ std::string describe_unknown_option(const CLI::App& command, const std::string& 
       names.insert(names.end(), option->get_lnames().begin(), option->get_lnames().end());
     }
   }
-  // Git's --stat is no abbreviation of --state-dir.
-  const bool may_be_typo = name.starts_with("--") && name != "--stat";
+  const bool may_be_typo = name.starts_with("--") && name != style.foreign_option;
   return fmt::format("unknown option '{}'{}", name,
                      may_be_typo ? did_you_mean(name.substr(2), names, "--") : "");
 }
 
 /// Describes the first argument that no command or option accepted.
-std::optional<std::string> describe_extra_argument(const CLI::App& root) {
+std::optional<std::string> describe_extra_argument(const CLI::App& root, const HelpStyle& style) {
   const CLI::App& command = selected_command(root);
   for (const std::string& extra : root.remaining()) {
     if (extra == "--") continue;
-    if (extra.size() > 1 && extra.starts_with('-')) return describe_unknown_option(command, extra);
-    if (!all_subcommands(command).empty()) return describe_unknown_command(command, extra);
+    if (extra.size() > 1 && extra.starts_with('-'))
+      return describe_unknown_option(command, extra, style);
+    if (!all_subcommands(command).empty()) return describe_unknown_command(command, extra, style);
     return fmt::format("unexpected argument '{}'", extra);
   }
   return std::nullopt;
@@ -245,12 +224,12 @@ const CLI::App* find_subcommand(const CLI::App& parent, const std::string& name)
   return nullptr;
 }
 
-std::string format_help(const CLI::App& command) {
+std::string format_help(const CLI::App& command, const HelpStyle& style) {
   const bool is_root = command.get_parent() == nullptr;
   std::string out;
   const std::string description = command.get_description();
   for (const std::string_view line : split_lines(description)) out += wrap_help_text(line, 0);
-  out += "\nUsage: " + command_synopsis(command) + '\n';
+  out += "\nUsage: " + command_synopsis(command, style) + '\n';
   out += command_list(command);
 
   HelpRows arguments;
@@ -264,28 +243,28 @@ std::string format_help(const CLI::App& command) {
       arguments.emplace_back(synopsis, option->get_description());
       continue;
     }
-    const bool has_both_names = !option->get_snames().empty() && !option->get_lnames().empty();
-    const std::string prefix = has_both_names               ? '-' + option->get_snames()[0] + ", "
-                               : synopsis.starts_with("--") ? "    "
-                                                            : "";
-    options.emplace_back(prefix + synopsis, option->get_description());
+    options.push_back(option_row(*option));
   }
   // CLI11 lists --help first.
   if (!options.empty()) std::ranges::rotate(options, options.begin() + 1);
   out += help_section("Arguments", arguments);
   out += help_section(is_root ? "Global options" : "Options", options);
+  if (style.repeats_global_options)
+    out += help_section("Global options", inherited_options(command));
 
   HelpRows placeholders;
-  for (const auto& [name, text] : kPlaceholders) {
+  for (const auto& [name, text, hint] : style.placeholders) {
     if (is_root || synopses.find(name) != std::string::npos) placeholders.emplace_back(name, text);
   }
   out += help_section("Syntax", placeholders);
   if (const std::string footer = command.get_footer(); !footer.empty()) out += '\n' + footer + '\n';
-  return out + (is_root ? "\nRun 'vxs help COMMAND' for details and examples.\n"
-                        : "\nRun 'vxs help' for the global options.\n");
+  const std::string program(split(qualified_name(command, style), ' ').front());
+  if (is_root) return out + "\nRun '" + program + " help COMMAND' for details and examples.\n";
+  if (style.repeats_global_options) return out;
+  return out + "\nRun '" + program + " help' for the global options.\n";
 }
 
-std::string format_overview(const CLI::App& root) {
+std::string format_overview(const CLI::App& root, const HelpStyle& style) {
   HelpRows groups;
   for (const CLI::App* const command : all_subcommands(root)) {
     if (groups.empty() || groups.back().first != command->get_group()) {
@@ -295,52 +274,53 @@ std::string format_overview(const CLI::App& root) {
     }
   }
   return fmt::format(
-      "{}\n\nUsage: {}\n{}\nRun 'vxs --help' for descriptions and options, or 'vxs help "
+      "{1}\n\nUsage: {2}\n{3}\nRun '{0} --help' for descriptions and options, or '{0} help "
       "COMMAND'.\n",
-      command_summary(root), command_synopsis(root), help_section("Commands", groups));
+      root.get_name(), command_summary(root), command_synopsis(root, style),
+      help_section("Commands", groups));
 }
 
-std::string format_short_usage(const CLI::App& command) {
+std::string format_short_usage(const CLI::App& command, const HelpStyle& style) {
   return fmt::format("Usage: {}\nRun '{} --help' for more information.\n",
-                     command_synopsis(command), qualified_name(command));
+                     command_synopsis(command, style), qualified_name(command, style));
 }
 
-std::string describe_unknown_command(const CLI::App& parent, const std::string& name) {
+std::string describe_unknown_command(const CLI::App& parent, const std::string& name,
+                                     const HelpStyle& style) {
   const bool is_root = parent.get_parent() == nullptr;
   const std::string prefix = is_root ? "" : parent.get_name() + ' ';
   std::vector<std::string> names;
   for (const CLI::App* const subcommand : all_subcommands(parent))
     names.push_back(subcommand->get_name());
-  const auto order = split(kSuggestionOrder, ' ');
+  const auto order = split(style.suggestion_order, ' ');
   std::ranges::stable_sort(names, {}, [&](std::string_view candidate) {
     return std::ranges::find(order, candidate) - order.begin();
   });
-  for (const auto& [word, equivalent] : kEquivalents) {
+  for (const auto& [word, equivalent] : style.equivalents) {
     if (is_root && word == name)
       return fmt::format("unknown command '{}'; did you mean {}?", name, equivalent);
   }
   return fmt::format("unknown command '{}{}'{}", prefix, name, did_you_mean(name, names, prefix));
 }
 
-std::string describe_parse_error(const CLI::App& root, const CLI::ParseError& error) {
+std::string describe_parse_error(const CLI::App& root, const CLI::ParseError& error,
+                                 const HelpStyle& style) {
   // An unrecognised argument is reported first, because it is the likely cause of any other error.
-  if (auto extra = describe_extra_argument(root)) return *std::move(extra);
+  if (auto extra = describe_extra_argument(root, style)) return *std::move(extra);
   if (error.get_name() != "RequiredError") return reword_parser_message(error);
   const CLI::App& command = selected_command(root);
-  if (&command == &root) return "missing command";
+  if (command.get_require_subcommand_min() != 0) return "missing command";
   for (const CLI::Option* const option : command.get_options()) {
     if (!option->get_required() || option->count() != 0) continue;
-    if (option_synopsis(*option) == "REV") {
-      return error_lines(
-          invalid(
-              "missing argument REV",
-              "a shell treats #83 as a comment, so write 83 or '#83'; HEAD is the newest change")
-              .value());
-    }
-    return fmt::format("missing {} {}", option->get_positional() ? "argument" : "option",
-                       option_synopsis(*option));
+    const std::string synopsis = option_synopsis(*option);
+    const auto placeholder =
+        std::ranges::find(style.placeholders, std::string_view(synopsis), &Placeholder::name);
+    return error_lines(
+        {.message = fmt::format("missing {} {}", option->get_positional() ? "argument" : "option",
+                                synopsis),
+         .hint = std::string(placeholder == style.placeholders.end() ? "" : placeholder->hint)});
   }
   return error.what();
 }
 
-}  // namespace vxs::tools
+}  // namespace vxs::cli11

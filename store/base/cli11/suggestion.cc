@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-namespace vxs::tools {
+namespace vxs::cli11 {
 namespace {
 
 /// Counts insertions, deletions, substitutions and swaps of adjacent characters.
@@ -42,4 +42,4 @@ std::string did_you_mean(const std::string& typed, const std::vector<std::string
   return suggestion;
 }
 
-}  // namespace vxs::tools
+}  // namespace vxs::cli11

@@ -5,11 +5,11 @@
 #include <string_view>
 #include <vector>
 
-namespace vxs::tools {
+namespace vxs::cli11 {
 
 /// Returns "; did you mean '<prefix><name>'?" for the name closest to `typed`, or "".
 [[nodiscard]] std::string did_you_mean(const std::string& typed,
                                        const std::vector<std::string>& names,
                                        std::string_view prefix = "");
 
-}  // namespace vxs::tools
+}  // namespace vxs::cli11

@@ -246,23 +246,25 @@ TEST(ReplicateOptions, ReportsUsageErrors) {
     return result.err;
   };
   EXPECT_THAT(usage_error({"pool"}), HasSubstr("no etcd endpoint is configured"));
-  EXPECT_THAT(usage_error({"pool", "release", "a", "--disk", ""}), HasSubstr("invalid disk ''"));
+  EXPECT_THAT(usage_error({"pool", "release", "a", "--disk", ""}),
+              HasSubstr("invalid value '' for --disk"));
   EXPECT_THAT(run_program({"vxs", "--config", "/dev/null", "pool", "renew", "--dry-run"}).err,
               HasSubstr("unrecognized arguments: --config"));
   EXPECT_THAT(usage_error({"--etcd", "http://127.0.0.1", "pool", "bootstrap", "a/b/c"}),
-              HasSubstr("invalid name 'a/b/c'"));
+              HasSubstr("invalid value 'a/b/c' for STORE"));
   EXPECT_THAT(usage_error({"--etcd", "http://10.0.0.1", "pool"}), HasSubstr("use https"));
   EXPECT_THAT(usage_error({"pool", "vsm"}),
-              HasSubstr("unknown command 'vsm': expected one of status, vms, watch"));
-  EXPECT_THAT(usage_error({}), HasSubstr("missing command: expected one of agent, serve, pool"));
+              HasSubstr("unknown command 'pool vsm'; did you mean 'vxs pool vms'?"));
+  EXPECT_THAT(usage_error({}), HasSubstr("missing command"));
   EXPECT_THAT(usage_error({"pool", "vms", "--hots"}),
-              HasSubstr("unknown option '--hots'\nUsage: vxs pool vms [OPTIONS] [PATTERN]\n"));
+              HasSubstr("unknown option '--hots'; did you mean '--host'?\nUsage: vxs pool vms "
+                        "[OPTIONS] [PATTERN]\n"));
   EXPECT_THAT(usage_error({"pool", "vms", "a", "b"}), HasSubstr("unexpected argument 'b'"));
-  EXPECT_THAT(usage_error({"pool", "vms", "--host"}), HasSubstr("missing value for --host"));
+  EXPECT_THAT(usage_error({"pool", "vms", "--host"}), HasSubstr("option --host requires a value"));
   EXPECT_THAT(usage_error({"pool", "bootstrap"}),
-              HasSubstr("STORE is required\nUsage: vxs pool bootstrap "));
+              HasSubstr("missing argument STORE\nUsage: vxs pool bootstrap "));
   EXPECT_THAT(usage_error({"serve", "--ttl", "1000"}),
-              HasSubstr("--ttl: invalid value '1000': expected a duration from 500ms to 10m"));
+              HasSubstr("invalid value '1000' for --ttl: expected a duration from 500ms to 10m"));
 }
 
 TEST(ReplicateOptions, AppliesDropInsAndNamesThemInErrors) {
@@ -279,8 +281,9 @@ TEST(ReplicateOptions, AppliesDropInsAndNamesThemInErrors) {
   EXPECT_THAT(error_with("[replication]\netcd = []\nbudget = 1\n"),
               testing::ContainsRegex("^vxenstored-replicate: this host is not in a pool"));
   EXPECT_THAT(error_with("replication.already-fenced = true\n"), HasSubstr("unknown key"));
-  EXPECT_THAT(error_with("[ha-store]\nttl = 1500\n"),
-              HasSubstr(drop_in + ":2: ha-store.ttl: invalid value '1500': expected a duration"));
+  EXPECT_THAT(
+      error_with("[ha-store]\nttl = 1500\n"),
+      HasSubstr(drop_in + ":2: invalid value '1500' for 'ha-store.ttl': expected a duration"));
   EXPECT_THAT(error_with("ha-store.sheep = 1\n"),
               HasSubstr(drop_in + ":1: unknown key 'ha-store.sheep'"));
 }

@@ -1,16 +1,9 @@
-// The description of a vxs command: its help text, its options and the function that it runs.
-//
-// These are plain values. command_line.cc translates them for CLI11, so that the commands do not
-// include CLI11, which takes several seconds to compile.
+// The description of a vxs command: its syntax and the function that it runs.
 #pragma once
 
-#include <cstdint>
 #include <functional>
 #include <memory>
-#include <optional>
 #include <string>
-#include <utility>
-#include <variant>
 #include <vector>
 
 #include "store/base/cli11/syntax.hh"
@@ -18,9 +11,10 @@
 
 namespace vxs::tools {
 
-struct Command {
-  Command(std::string command_name, std::string help)
-      : name(std::move(command_name)), description(std::move(help)) {}
+using cli11::Option;
+
+struct Command : cli11::Syntax {
+  using Syntax::Syntax;
 
   /// Makes `run` the action, and returns the options that it will receive. They live as long as
   /// this command or a copy of it.
@@ -31,12 +25,6 @@ struct Command {
     return *parsed;
   }
 
-  /// Adds an option. The result is valid until the next call.
-  Option& add(std::string names, Option::Target target, std::string help) {
-    options.push_back({.names = std::move(names), .target = target, .help = std::move(help)});
-    return options.back();
-  }
-
   void declare(Needs fixed) {
     needs = [fixed] { return fixed; };
   }
@@ -45,13 +33,6 @@ struct Command {
     uses_pager = [] { return true; };
   }
 
-  std::string name, alias;
-  /// The first line is the summary in the command list. Later paragraphs appear only in the
-  /// command's own help, which wraps them.
-  std::string description;
-  std::string notes;  ///< Whole lines that the help prints verbatim before the examples.
-  std::vector<std::string> examples;
-  std::vector<Option> options;
   std::vector<Command> subcommands;
 
   /// Runs the command and returns the exit code (exit_code.hh).

@@ -7,13 +7,12 @@
 #include <ctime>
 #include <iostream>
 #include <map>
-#include <type_traits>
 #include <utility>
-#include <variant>
 
 #include "store/base/cli11/cli11.hh"
 #include "store/base/cli11/help.hh"
 #include "store/base/version.hh"
+#include "tools/vxs/cli/help_style.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/output/output.hh"
 
@@ -69,17 +68,13 @@ using CommandMap = std::map<const CLI::App*, Command>;
 CLI::App& add_command(CLI::App& parent, Command command, GlobalOptions& globals,
                       CommandMap& commands) {
   CLI::App& app = *cli11::add_subcommand(parent, command.name, command.description);
-  if (!command.alias.empty()) app.alias(command.alias);
-  for (const Option& option : command.options) add_option(app, option);
+  cli11::declare(app, command);
   if (command.forwarded_arguments != nullptr) {
     app.prefix_command()->fallthrough(false);
     // Without fallthrough, the global options must be declared again.
     app.option_defaults()->group("");
     add_global_options(app, globals);
   }
-  std::string footer = command.notes.empty() ? "Examples:" : command.notes + "\nExamples:";
-  for (const std::string& example : command.examples) footer += "\n  " + example;
-  app.footer(footer);
   for (const Command& subcommand : command.subcommands) {
     add_command(app, subcommand, globals, commands);
   }
@@ -123,7 +118,7 @@ std::vector<const char*> expand_bare_colour(const CLI::App& app, int argc,
   for (std::size_t i = 1; i < args.size() && std::string_view(args[i]) != "--"; ++i) {
     if (std::string_view(args[i]) != "--color") continue;
     const bool is_bare = i + 1 == args.size() || args[i + 1][0] == '-' || args[i + 1][0] == '/' ||
-                         find_subcommand(app, args[i + 1]) != nullptr;
+                         cli11::find_subcommand(app, args[i + 1]) != nullptr;
     if (is_bare) args[i] = "--color=always";
   }
   return args;
@@ -136,7 +131,7 @@ std::optional<std::string> find_unknown_command(const CLI::App& app,
   for (std::size_t i = 1; i < args.size(); ++i) {
     const std::string word = args[i];
     if (!word.starts_with('-'))
-      return find_subcommand(app, word) == nullptr ? std::optional(word) : std::nullopt;
+      return cli11::find_subcommand(app, word) == nullptr ? std::optional(word) : std::nullopt;
     const std::size_t equals = word.find('=');
     const CLI::Option* const option = app.get_option_no_throw(word.substr(0, equals));
     if (option == nullptr) break;
@@ -146,7 +141,8 @@ std::optional<std::string> find_unknown_command(const CLI::App& app,
 }
 
 int print_usage_error(const CLI::App& command, const std::string& message) {
-  std::cerr << "vxs: " << printable(message) << '\n' << format_short_usage(command);
+  std::cerr << "vxs: " << printable(message) << '\n'
+            << cli11::format_short_usage(command, kHelpStyle);
   return kExitUsage;
 }
 
@@ -155,13 +151,14 @@ int print_help_topic(const CLI::App& app, const std::vector<std::string>& topic)
   const CLI::App* command = &app;
   for (const std::string& name : topic) {
     if (command->get_prefix_command()) break;  // its subcommands belong to another program
-    const CLI::App* const subcommand = find_subcommand(*command, name);
+    const CLI::App* const subcommand = cli11::find_subcommand(*command, name);
     if (subcommand == nullptr) {
-      return print_usage_error(*command, describe_unknown_command(*command, name));
+      return print_usage_error(*command,
+                               cli11::describe_unknown_command(*command, name, kHelpStyle));
     }
     command = subcommand;
   }
-  std::cout << format_help(*command);
+  std::cout << cli11::format_help(*command, kHelpStyle);
   return kExitOk;
 }
 
@@ -202,30 +199,30 @@ std::optional<Invocation> parse_command_line(const std::vector<CommandGroup>& gr
       "  5  (why) The answer is unknown");
   exit_code = kExitOk;
   if (argc <= 1) {
-    std::cout << format_overview(app);
+    std::cout << cli11::format_overview(app, kHelpStyle);
     return std::nullopt;
   }
   const std::vector<const char*> args = expand_bare_colour(app, argc, argv);
   if (const auto name = find_unknown_command(app, args)) {
-    exit_code = print_usage_error(app, describe_unknown_command(app, *name));
+    exit_code = print_usage_error(app, cli11::describe_unknown_command(app, *name, kHelpStyle));
     return std::nullopt;
   }
   try {
     cli11::parse(app, argc, args.data());
   } catch (const CLI::ParseError& error) {
-    const CLI::App& command = selected_command(app);
+    const CLI::App& command = cli11::selected_command(app);
     // `vxs lgo --help` and `vxs export --version 1 FILE` are mistakes and must not succeed.
     const bool has_extras = app.remaining_size() != 0;
     if (error.get_name() == "CallForVersion" && !has_extras) {
       std::cout << version << '\n';
     } else if (error.get_name() == "CallForHelp" && (!has_extras || &command != &app)) {
-      std::cout << format_help(command);
+      std::cout << cli11::format_help(command, kHelpStyle);
     } else {
-      exit_code = print_usage_error(command, describe_parse_error(app, error));
+      exit_code = print_usage_error(command, cli11::describe_parse_error(app, error, kHelpStyle));
     }
     return std::nullopt;
   }
-  const CLI::App& selected = selected_command(app);
+  const CLI::App& selected = cli11::selected_command(app);
   Command& command = commands.at(&selected);
   if (globals.common.json && !command.supports_json) {
     exit_code = print_usage_error(selected, "'" + command.name + "' does not support --json");
@@ -243,7 +240,8 @@ std::optional<Invocation> parse_command_line(const std::vector<CommandGroup>& gr
   globals.common.colour = globals.colour == "always"  ? ColourMode::kAlways
                           : globals.colour == "never" ? ColourMode::kNever
                                                       : ColourMode::kAuto;
-  return Invocation{globals.common, std::move(command), format_short_usage(selected)};
+  return Invocation{globals.common, std::move(command),
+                    cli11::format_short_usage(selected, kHelpStyle)};
 }
 
 }  // namespace vxs::tools

@@ -118,7 +118,7 @@ int run(Context& context, const TopOptions& raw_options) {
     // A mistyped view is parsed as a filter, which then matches nothing.
     if (!printed && printed.error().kind == Error::Kind::kNotFound && options.view.empty()) {
       printed.error().message +=
-          did_you_mean(raw_options.view, {kTopViews.begin(), kTopViews.end()}, "vxs top ");
+          cli11::did_you_mean(raw_options.view, {kTopViews.begin(), kTopViews.end()}, "vxs top ");
     }
     return printed;
   });
