@@ -40,7 +40,7 @@ HELPERS = {
         re.compile(r"width_? = std::max\(\w*width|format\(.*(\{:[<>][\d{].*){2}|(\{:[<>][\d{].*){3}"),
         ("width = std::max(width, name.size());", 'kRow = "{:<20} {:>8} {:<{}}"'),
         # These fold prose to the terminal's width.
-        ("tools/vxs/cli/help.cc", "tools/vxs/commands/blame.cc", "tools/vxs/commits/log_text.cc",
+        ("store/base/cli11/help.cc", "tools/vxs/commands/blame.cc", "tools/vxs/commits/log_text.cc",
          "tools/vxs/diagnosis/explanation.cc")),
 }
 

@@ -8,7 +8,7 @@ import socket
 import tempfile
 import unittest
 
-from programs import BUILD, ENVIRONMENT, SOURCE, VXS, Daemon, run
+from programs import BUILD, ENVIRONMENT, SOURCE, VXS, Daemon, free_port, run
 
 # A lock command rejects the file at once. Every documented key must be here or in DAEMON_KEYS.
 INVALID = {
@@ -49,9 +49,8 @@ class PoolTest(unittest.TestCase):
 class Settings(PoolTest):
     def setUp(self):
         super().setUp()
-        unused = self.enterContext(socket.socket())  # It refuses connections.
-        unused.bind(("127.0.0.1", 0))
-        self.port = unused.getsockname()[1]
+        self.port = free_port()
+        self.enterContext(socket.socket()).bind(("127.0.0.1", self.port))  # It refuses connections.
         self.config = self.dir / "pool.toml"
         self.config.write_text(f"[replication]\nname = 'host-a'\nlock-dir = '{self.dir}/locks'\n"
                                f"etcd = ['http://127.0.0.1:{self.port}']\n")
