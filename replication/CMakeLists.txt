@@ -21,6 +21,7 @@ vxs_library(vxs_replication
     locks/confirmation.cc
     locks/disk_identity.cc
     locks/disk_lock.cc
+    locks/duplicate_vm.cc
     locks/generation.cc
     locks/heartbeat.cc
     locks/host_locks.cc
@@ -28,6 +29,7 @@ vxs_library(vxs_replication
     locks/lock_store.cc
     locks/lock_sync.cc
     locks/mount_table.cc
+    locks/pending_writes.cc
     locks/release.cc
     locks/release_list.cc
     vms/domain_monitor.cc

@@ -98,6 +98,7 @@ Result<void> check_has_no_locks(Etcd& etcd, const PoolMachine& host) {
                                  "'vxs pool release {} --disk {}'",
                                  holder->vm, host.name, protocol::escaped(disk))
                            : "migrate or shut down the VMs that 'vxs pool locks' lists";
+    if (holder->is_saved()) return rejected("it holds disk locks", advice);
     return rejected(
         "it holds disk locks",
         fmt::format("{0}. If {1} is dead, run 'vxs pool release {1}'", advice, host.name));

@@ -48,7 +48,7 @@ case "${0##*/} $*" in
     cp -r "$STATE/later/." "$STATE/replies"
     sh -c "${7//'{host}'/$3}" || { echo "the fence command exited with status $?" && exit 1; }
     record "released $3"
-    : >"$STATE/replies/locks" ;;
+    sed -i '/^{/ { /"saved"/!d }' "$STATE/replies/locks" ;;
   *) echo "unexpected command: $0 $*" && exit 64 ;;
 esac
 """
@@ -66,19 +66,19 @@ def prints(text, status=0):
     return f"cat <<'END'\n{text}\nEND\nreturn {status}"
 
 
-def lock(vm="web1", host="host-c", state="running"):
+def lock(vm="web1", host="host-c", state="running", time="2027-01-04T11:40:00Z"):
     return json.dumps({"schema": "disk_lock/v1", "disk": "name-web1", "host": host, "vm": vm,
                        "uuid": "8d3f2a10-0000-4000-8000-000000000001", "state": state,
-                       "lock_time": "2027-01-04T11:40:00Z"}, separators=(",", ":"))
+                       "lock_time": time}, separators=(",", ":"))
 
 
 def locks(*lines, status=0):
     return prints("\n".join(lines), status)
 
 
-def history(*events, status=0):
+def history(*events, status=0, time="2027-01-04 11:41:07Z"):
     lines = "".join(f'    <fence_event action="{action}" target="host-c" client="pacemaker-controld.712" '
-                    f'origin="host-a" status="{result}" delegate="host-b" completed="2027-01-04 11:41:07Z"/>\n'
+                    f'origin="host-a" status="{result}" delegate="host-b" completed="{time}"/>\n'
                     for action, result in map(str.split, events))
     return prints('<pacemaker-result api-version="2.25" request="stonith_admin --history host-c --verbose '
                   f'--output-as xml">\n  <list name="fencing history" count="{len(events)}">\n{lines}  </list>\n'
@@ -101,6 +101,11 @@ REFUSALS = {
     "sbd_unknown": ("have-watchdog", prints("false", 102), "cannot read have-watchdog"),
     "sbd_on_other_hosts": ("stonith-watchdog-timeout", prints("10s"), "stonith-watchdog-timeout is set"),
     "sbd_timeout_unknown": ("stonith-watchdog-timeout", prints("0", 102), "cannot read stonith-watchdog-timeout"),
+    "sbd_by_its_new_name": ("fencing-watchdog-timeout", prints("10s"), "fencing-watchdog-timeout is set"),
+    "sbd_new_name_unknown": ("fencing-watchdog-timeout", prints("0", 102), "cannot read fencing-watchdog-timeout"),
+    "old_fence": ("history", history("reboot success", time="2027-01-03 11:39:00Z"), "last fence is older"),
+    "fence_time_unknown": ("history", history("reboot success", time=""), "cannot read the time of its fence"),
+    "lock_time_unknown": ("locks", locks(lock(), lock("web2", time="?")), "cannot read the time of its locks"),
     "history_unknown": ("history", history("reboot success", status=102), "cannot read the fencing history"),
     "never_fenced": ("history", history(), "Pacemaker has not fenced it"),
     "fence_failed": ("history", history("reboot failed"), "Pacemaker has not fenced it"),
@@ -171,6 +176,26 @@ class Start(AgentTest):
             with self.subTest(replies):
                 self.setUp()
                 self.expect_release(replies=replies)
+
+    def test_clocks_may_be_14_hours_apart(self):
+        for time in ("2027-01-03 21:41:07Z", "2027-01-05 01:41:07Z", "2027-01-03 11:41:07.123456 -10:00"):
+            with self.subTest(time):
+                self.expect_release(replies={"history": history("reboot success", time=time)})
+
+    def test_newest_fence_counts(self):
+        old = history("off success", time="2026-01-04 11:41:07Z")
+        both = "\n".join(reply.removesuffix("return 0") for reply in (old, history("reboot success"), old))
+        self.expect_release(replies={"history": both})
+
+    def test_recent_failed_fence_does_not_renew_an_old_one(self):
+        old = history("off success", time="2026-01-04 11:41:07Z").removesuffix("return 0")
+        self.expect_refusal("last fence is older", [], replies={"history": old + history("reboot failed")})
+
+    def test_newest_lock_of_the_same_host_counts(self):
+        time = "2027-06-01T00:00:00Z"
+        self.expect_refusal("run 'stonith_admin --reboot host-c'", [],
+                            replies={"locks": locks(lock("web2", time=time), lock())})
+        self.expect_release(replies={"locks": locks(lock("web2", "host-b", time=time), lock())})
 
     def test_fencing_disabled_by_its_new_name(self):
         self.expect_refusal("fencing is disabled", [], replies={"fencing-enabled": prints("false")})
@@ -300,6 +325,8 @@ class Mutations(unittest.TestCase):
                 ("rejoined", 'check_lost "$1" || return', ""),
                 ("rejoined_just_before_the_fence", 'check_lost "$2" || exit', ""),
                 ("fencing_disabled_by_its_new_name", "option fencing-enabled", "option other"),
+                ("clocks_may_be_14_hours_apart", "clock_tolerance_seconds=86400", "clock_tolerance_seconds=3600"),
+                ("recent_failed_fence_does_not_renew_an_old_one", '/ status="success"/ s', "s"),
                 ("only_unfenced", "(off|reboot)", ".*"),
                 ("release_follows_a_fresh_fence", "exec stonith_admin", "exec true"),
                 ("release_follows_a_fresh_fence", '--reboot "$2"', '--fence "$2"'),

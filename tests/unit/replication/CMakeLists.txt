@@ -9,6 +9,7 @@ vxs_test(replication_test
     upload_planner_test.cc
     leader_test.cc
     members_test.cc
+    pending_writes_test.cc
     pool_checks_test.cc
     proxy_session_test.cc
     vm_list_test.cc
