@@ -1,13 +1,19 @@
 // `vxenstored-replicate lock`: takes and releases this host's disk locks, for the hotplug script.
 #include <fmt/format.h>
+#include <fnmatch.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <csignal>
 #include <filesystem>
+#include <future>
+#include <thread>
 
 #include "replication/app/commands.hh"
 #include "replication/locks/disk_identity.hh"
 #include "replication/locks/host_locks.hh"
+#include "replication/locks/pending_writes.hh"
+#include "replication/vms/vm_entry.hh"
 #include "store/xen/uuid.hh"
 
 namespace vxs::replication {
@@ -17,6 +23,8 @@ namespace {
 constexpr std::chrono::milliseconds kDetachTimeout{2000};
 /// How long a rebooting VM keeps its locks between its two domains. xl normally needs 2 s.
 constexpr std::chrono::milliseconds kRebootKeep{60'000};
+/// How long a disk's last writes may take before the wait is reported, and how often it is checked.
+constexpr std::chrono::milliseconds kDrainNotice{2000}, kDrainPoll{100};
 
 /// Stands in for a client that could not be created.
 class UnusableEtcd final : public Etcd {
@@ -31,12 +39,40 @@ class UnusableEtcd final : public Etcd {
   std::string reason_;
 };
 
-int attach_disk(HostLocks& locks, const Options& common, const LockOptions& options) {
+/// Returns whether the VM list shows that the holder's VM has been renamed since it took the lock.
+Result<bool> is_renamed(Etcd& etcd, const Holder& holder, const std::string& name) {
+  const Page page = VXS_TRY(etcd.read({.from = vm_prefix(holder.host) + holder.uuid}));
+  if (page.keys.empty()) return false;
+  const auto vm = parse_vm(holder.uuid, page.keys.front().value);
+  // The list alters some names that are not ASCII. The lock escapes those, so they never count.
+  return vm && !vm->name.empty() && holder.vm == name && vm->name != name &&
+         vm->name != name + "--incoming" && vm->name != name + "--migratedaway";
+}
+
+/// Returns the symbolic link that records the block device or file of a disk that was attached.
+std::filesystem::path target_link(const Options& common, const std::string& disk) {
+  return std::filesystem::path(common.locks.run_dir) / ("target-" + disk);
+}
+
+/// Ignores errors, because the hotplug script passes the path to `lock detach` again.
+void record_target(const std::filesystem::path& link, const std::filesystem::path& target) {
+  std::error_code ignored;
+  std::filesystem::remove(link, ignored);
+  std::filesystem::create_symlink(target, link, ignored);
+}
+
+int attach_disk(HostLocks& locks, Etcd& etcd, const Options& common, const LockOptions& options) {
   const auto names_dir = std::filesystem::path(common.config).parent_path() / "disks";
   const auto disk = identify_disk(options.path, names_dir.string());
   if (!disk) return report_failure("", disk.error());
   Attachment attachment = options.attachment;
   attachment.disk = *disk;
+  attachment.may_share_name = [&](const Holder& other) -> Result<bool> {
+    for (const std::string& pattern : common.pool.allow_duplicates) {
+      if (::fnmatch(pattern.c_str(), attachment.vm.c_str(), 0) == 0) return true;
+    }
+    return is_renamed(etcd, other, attachment.vm);
+  };
   const auto state = locks.attach(attachment, options.timeout);
   if (!state) {
     Error error = with_outage_advice(state.error(), common.uses_own_etcd());
@@ -48,6 +84,9 @@ int attach_disk(HostLocks& locks, const Options& common, const LockOptions& opti
     return report_failure(fmt::format("cannot lock disk {}: ", options.path),
                           with_config(common.config, error));
   }
+  std::error_code ignored;
+  record_target(target_link(common, *disk), std::filesystem::canonical(options.path, ignored));
+  enable_request_counters(options.path);
   fmt::print("disk={}\n", *disk);
   if (*state == LocalLock::State::kLocked) return kExitOk;
   return report_error(
@@ -56,8 +95,36 @@ int attach_disk(HostLocks& locks, const Options& common, const LockOptions& opti
                   options.path));
 }
 
-int detach_disk(HostLocks& locks, const LockOptions& options) {
-  Detachment detachment{.device = options.attachment.device, .is_saved = options.is_saved};
+/// Waits without a timeout until the draining device has no writes in flight.
+void await_writes(HostLocks& locks, const std::filesystem::path& link, const LockOptions& options) {
+  std::signal(SIGPIPE, SIG_IGN);  // the hotplug script may be killed first
+  if (!options.path.empty()) record_target(link, options.path);
+  std::error_code ignored;
+  const std::filesystem::path path = options.path.empty()
+                                         ? std::filesystem::read_symlink(link, ignored)
+                                         : std::filesystem::path(options.path);
+  if (path.empty()) {
+    report_error(kExitOk, std::string("warning: cannot check for writes in flight without --path"));
+    return;
+  }
+  const auto drained = std::async(std::launch::async, [&] {
+    while (!flush_pending_writes(path) && locks.is_draining(options.attachment.device))
+      std::this_thread::sleep_for(kDrainPoll);
+  });
+  if (drained.wait_for(kDrainNotice) == std::future_status::ready) return;
+  report_error(kExitOk,
+               fmt::format("waiting until sysfs shows no writes in flight to {}", path.string()));
+  (void)locks.sync({});  // shows the reason to the pool, even if the host's service is stopped
+  drained.wait();
+}
+
+int detach_disk(HostLocks& locks, const Options& common, const LockOptions& options) {
+  const auto disk = locks.begin_drain(options.attachment.device);
+  if (!disk) return report_failure("cannot update the lock: ", disk.error());
+  if (*disk) await_writes(locks, target_link(common, **disk), options);
+  Detachment detachment{.device = options.attachment.device,
+                        .is_saved = options.is_saved,
+                        .has_drained = disk->has_value()};
   if (options.is_rebooting) detachment.keep = kRebootKeep;
   const auto updated = locks.detach(detachment, std::min(options.timeout, kDetachTimeout));
   return updated ? kExitOk : report_failure("cannot update the lock yet: ", updated.error());
@@ -105,9 +172,9 @@ int run_lock_action(const Options& common, Etcd& etcd, const LockOptions& option
   HostLocks locks(etcd, *machine, common.locks.interval);
   switch (options.action) {
     case LockOptions::Action::kAttach:
-      return attach_disk(locks, common, options);
+      return attach_disk(locks, etcd, common, options);
     case LockOptions::Action::kDetach:
-      return detach_disk(locks, options);
+      return detach_disk(locks, common, options);
     case LockOptions::Action::kSync:
       return sync_locks(locks, common.config, options);
     case LockOptions::Action::kReady:

@@ -34,15 +34,18 @@ constexpr const char* kFenceByHand =
 
 void print_holder(const std::string& disk, const Holder& holder, bool json) {
   const std::string state(holder_state_name(holder.state));
+  const bool is_draining = !holder.draining.empty();
   if (!json)
     return fmt::print(
         "{}", Table(kLockLayout)
-                  .line(holder.vm, holder.host, state, format_lock_time(holder.since), disk));
+                  .line(holder.vm, holder.host, is_draining ? std::string("draining") : state,
+                        format_lock_time(holder.since), disk));
   fmt::print("{}", json_line("disk_lock", {{"disk", disk},
                                            {"host", holder.host},
                                            {"vm", holder.vm},
                                            {"uuid", holder.uuid},
                                            {"state", state},
+                                           {"draining", is_draining},
                                            {"lock_time", format_timestamp(holder.since)}}));
 }
 
@@ -163,6 +166,12 @@ ReleaseRequest make_release_request(Etcd& etcd, const std::string& host,
     record.subjects.push_back(fmt::format("vm={} disk={} state={} uuid={}", holder.vm, disk,
                                           holder_state_name(holder.state), holder.uuid));
   };
+  request.on_kept = [](const std::string& disk, const Holder& holder) {
+    fmt::print(stderr,
+               "Kept {0}, which is {1}\nhint: to give up the image, run 'vxs pool release {2} "
+               "--disk {0}'\n",
+               protocol::escaped(disk), describe_holder(holder), holder.host);
+  };
   if (options.already_fenced) {
     record.fencing = "already-fenced";
   } else {
@@ -194,6 +203,7 @@ int run(Context& context, const LocksOptions& options) {
   if (!locks) return context.report_failure("cannot list the locks: ", locks.error());
   const Result<void> current = check_list_is_current(context);
   std::vector<std::string> problems;
+  std::vector<Error> notes;
   if (current && locks->blocked)
     problems.push_back("the list may be incomplete: " + locks->blocked.value_or(""));
   if (!options.json && !locks->table.empty()) {
@@ -207,9 +217,15 @@ int run(Context& context, const LocksOptions& options) {
       continue;
     }
     const std::string disk = protocol::escaped(key);
-    for (const Holder& holder : *holders) print_holder(disk, holder, options.json);
+    for (const Holder& holder : *holders) {
+      print_holder(disk, holder, options.json);
+      if (holder.draining.empty()) continue;
+      notes.push_back({.message = fmt::format("disk {} is {}", disk, describe_holder(holder)),
+                       .hint = holder_advice(disk, holder)});
+    }
     if (has_two_writers(*holders)) problems.push_back("disk " + disk + " has several writers");
   }
+  for (const Error& note : notes) context.report_error(kExitOk, note);
   for (const std::string& problem : problems) context.report_error(kExitRefused, problem);
   if (!current) return context.report_error(kExitUnavailable, current.error());
   return problems.empty() ? kExitOk : kExitRefused;

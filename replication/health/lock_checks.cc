@@ -97,6 +97,10 @@ class LockChecks {
             fmt::format("{} is saved on {}, and keeps disk {} locked.", holder.vm, holder.host,
                         disk),
             fmt::format("Restore it there, or delete its memory image and run {}.", release));
+      } else if (!holder.draining.empty()) {
+        add_if_lasting("lock-mismatch",
+                       fmt::format("Disk {} is {}.", disk, describe_holder(holder)),
+                       fmt::format("To end the lock, {}.", holder_advice(disk, holder)));
       } else if (host != live_hosts_.end()) {
         check_holder(disk, holder, *host);
       }

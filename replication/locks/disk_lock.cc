@@ -1,6 +1,7 @@
 #include "replication/locks/disk_lock.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>
@@ -26,9 +27,11 @@ std::string_view holder_state_name(Holder::State state) {
 }
 
 std::string format_holder(const Holder& holder) {
-  return fmt::format("host={} boot={} id={} uuid={} since={} state={} vm={}", holder.host,
+  const std::string draining =
+      holder.draining.empty() ? "" : fmt::format(" draining={}", fmt::join(holder.draining, ","));
+  return fmt::format("host={} boot={} id={} uuid={} since={} state={}{} vm={}", holder.host,
                      holder.boot_id, holder.id, holder.uuid, holder.since,
-                     holder_state_name(holder.state), holder.vm);
+                     holder_state_name(holder.state), draining, holder.vm);
 }
 
 std::optional<Holder> parse_holder(std::string_view line) {
@@ -45,6 +48,7 @@ std::optional<Holder> parse_holder(std::string_view line) {
   constexpr std::int64_t kYear10000 = 253'402'300'800;
   if (holder.since < 0 || holder.since >= kYear10000) return std::nullopt;
   holder.state = static_cast<Holder::State>(state - kHolderStates.begin());
+  holder.draining = fields.list("draining");  // optional
   return holder;
 }
 
@@ -73,7 +77,8 @@ const Holder* find_conflict(const Holders& holders, const Holder& claim) {
     if (claim.state != Holder::State::kIncoming) return &*sender;
     for (const Holder& other : holders) {
       const bool is_third_host = !same_machine(other, claim) && !same_machine(other, *sender);
-      if (is_third_host || other.uuid != claim.uuid) return &other;
+      const bool is_draining = !same_machine(other, claim) && !other.draining.empty();
+      if (is_third_host || is_draining || other.uuid != claim.uuid) return &other;
     }
   }
   return holders.size() < kMaxHolders ? nullptr : &holders.front();
@@ -102,9 +107,27 @@ std::string describe_holder(const Holder& holder) {
   if (holder.is_saved()) {
     return fmt::format("reserved for {}, which is saved on {}", holder.vm, holder.host);
   }
+  if (!holder.draining.empty()) {
+    return fmt::format("in use by {} on {}, whose last writes may still be in flight", holder.vm,
+                       holder.host);
+  }
   return fmt::format(
       "in use by {} on {} since {}{}", holder.vm, holder.host, format_lock_time(holder.since),
       holder.state == Holder::State::kIncoming ? " (the receiver of an unfinished migration)" : "");
+}
+
+std::string holder_advice(const std::string& disk, const Holder& holder) {
+  if (holder.is_saved()) {
+    return fmt::format(
+        "run 'xl restore' there, or give up the image with 'vxs pool release {} --disk {}'",
+        holder.host, disk);
+  }
+  if (holder.draining.empty())
+    return fmt::format("if {0} is dead, run 'vxs pool release {0}'", holder.host);
+  return fmt::format(
+      "restore the storage paths of {0}, or power it off and run 'vxs pool release {0} "
+      "--already-fenced'. If its storage works, run 'vxenstored-replicate lock detach {1}' there",
+      holder.host, *holder.draining.begin());
 }
 
 std::string format_lock_time(std::int64_t since) {

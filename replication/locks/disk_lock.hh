@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -22,8 +23,10 @@ struct Holder {
   std::string id;          ///< identifies this holder, and is never reused
   std::string uuid;        ///< of the VM
   std::int64_t since = 0;  ///< seconds since the Unix epoch, by the host's clock
-  std::string vm;          ///< the VM's name in printable ASCII, for display only
+  std::string vm;          ///< the VM's name in printable ASCII, when it took the lock
   State state = State::kRunning;
+  /// The devices that have closed, and whose last writes may not have completed.
+  std::set<std::string> draining{};
 
   [[nodiscard]] bool is_saved() const noexcept { return state == State::kSaved; }
   friend bool operator==(const Holder&, const Holder&) = default;
@@ -50,7 +53,8 @@ inline constexpr std::size_t kMaxVmNameBytes = 128;
 ///
 /// A lock belongs to one host, where Xen's block script decides which domains may share the disk. A
 /// second host may join only with an incoming claim, and only if all holders are that VM. A third
-/// host may never join. A saved holder prevents every claim.
+/// host may never join. A saved holder prevents every claim, and a draining one prevents those
+/// of other hosts.
 [[nodiscard]] const Holder* find_conflict(const Holders& holders, const Holder& claim);
 
 /// Returns whether several machines write to the disk, other than for a migration. Such a lock is
@@ -62,6 +66,9 @@ void complete_migrations(Holders& holders);
 
 /// Returns a phrase such as "in use by web1 on host-a since 11:40".
 [[nodiscard]] std::string describe_holder(const Holder& holder);
+
+/// Returns the advice, without a full stop, for ending the holder's lock on `disk`.
+[[nodiscard]] std::string holder_advice(const std::string& disk, const Holder& holder);
 
 /// Formats Holder::since in local time, as "11:40" for today and otherwise as "2026-12-19 11:40".
 [[nodiscard]] std::string format_lock_time(std::int64_t since);

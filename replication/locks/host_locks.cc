@@ -8,6 +8,7 @@
 #include <ctime>
 #include <set>
 #include <tuple>
+#include <utility>
 
 #include "protocol/escape.hh"
 #include "replication/locks/confirmation.hh"
@@ -24,21 +25,59 @@ bool has_holder(const Holders& holders, const std::string& id) {
   return std::ranges::find(holders, id, &Holder::id) != holders.end();
 }
 
+/// Returns whether a device of the lock is still open.
+bool has_open_device(const LocalLock& lock) {
+  return lock.devices.size() > lock.holder.draining.size();
+}
+
+bool is_kept(const LocalLock& lock) {
+  return lock.kept_until != std::chrono::steady_clock::time_point{};
+}
+
+/// Lets `device` write to the disk of `lock`. It replaces the draining devices of that disk, which
+/// must not keep a lock for a reboot or a saved image after the disk has been used again.
+void take_over_disk(LocalLocks& local, LocalLock& lock, const std::string& device) {
+  for (LocalLock& other : local.locks) {
+    if (other.disk != lock.disk) continue;
+    for (const std::string& closed : std::exchange(other.holder.draining, {}))
+      other.devices.erase(closed);
+  }
+  lock.devices.insert(device);
+}
+
+/// Returns whether the request starts a VM on this host. The others come from a boot loader in
+/// dom0, the receiver of a migration, or a VM that already runs or reboots here.
+bool starts_vm(const LocalLocks& local, const Attachment& attachment) {
+  const auto runs_here = [&attachment](const LocalLock& lock) {
+    return lock.state == LocalLock::State::kLocked && lock.holder.uuid == attachment.uuid &&
+           (is_kept(lock) || (lock.domid == attachment.domid && has_open_device(lock)));
+  };
+  return attachment.domid != 0 && !attachment.is_receiver &&
+         std::ranges::none_of(local.locks, runs_here);
+}
+
+/// Applies check_vm_is_unique() to the pending lock `id`, if it starts a VM.
+Result<Transaction> check_start(Etcd& etcd, const LocalLocks& local, const Attachment& attachment,
+                                const std::string& id) {
+  const LocalLock* const lock = local.find(id);
+  if (lock == nullptr || !starts_vm(local, attachment)) return Transaction();
+  return check_vm_is_unique(etcd, lock->holder, attachment.may_share_name);
+}
+
 /// Adds the device to a lock that this host already has for the VM. Returns false if there is none.
 bool reuse_lock(LocalLocks& local, const Attachment& attachment) {
   for (LocalLock& lock : local.locks) {
     if (lock.disk != attachment.disk || lock.state != LocalLock::State::kLocked) continue;
     if (lock.holder.is_saved()) continue;
-    const bool is_kept = lock.kept_until != std::chrono::steady_clock::time_point{};
-    if (is_kept && attachment.is_restore) continue;  // the VM has run since it was saved
-    if (lock.holder.uuid == attachment.uuid && (is_kept || lock.domid == attachment.domid)) {
+    if (is_kept(lock) && attachment.is_restore) continue;  // the VM has run since it was saved
+    if (lock.holder.uuid == attachment.uuid && (is_kept(lock) || lock.domid == attachment.domid)) {
       lock.domid = attachment.domid;
       lock.kept_until = {};
-    } else if (!is_kept || attachment.domid != 0) {
+    } else if (!is_kept(lock) || attachment.domid != 0) {
       // pygrub attaches the disk to dom0 between the two domains of a reboot.
       continue;
     }
-    lock.devices.insert(attachment.device);
+    take_over_disk(local, lock, attachment.device);
     return true;
   }
   return false;
@@ -66,6 +105,7 @@ bool start_writing(LocalLocks& local, const std::string& id, LocalLock::State st
   LocalLock* const lock = local.find(id);
   if (lock == nullptr || lock->devices.empty()) return false;
   lock->state = state;
+  take_over_disk(local, *lock, std::string(*lock->devices.begin()));
   std::erase_if(local.locks, [disk = lock->disk](const LocalLock& other) {
     return other.disk == disk && other.is_saved();
   });
@@ -123,7 +163,9 @@ void tidy_holders(Holders& holders, const Machine& machine, const LocalLocks& lo
   });
   for (Holder& holder : holders) {
     const LocalLock* const lock = local.find(holder.id);
-    if (lock != nullptr && lock->is_saved()) holder.state = Holder::State::kSaved;
+    if (lock == nullptr) continue;
+    if (lock->is_saved()) holder.state = Holder::State::kSaved;
+    holder.draining = lock->holder.draining;
   }
   complete_migrations(holders);
 }
@@ -135,6 +177,10 @@ Result<void> consume_saved_holder(Holders& holders, const Holder& claim) {
   });
   // A conflict is the more useful error, and the caller reports it.
   if (count > 0 || find_conflict(holders, claim) != nullptr) return {};
+  for (const Holder& holder : holders) {
+    if (!holder.draining.empty())
+      return rejected(describe_holder(holder), "repeat this command when they have completed");
+  }
   return rejected(
       "it is not reserved for this saved VM, so it may have changed since the image was saved",
       "start the VM with 'xl create', or set VXS_RESTORE_UNCHECKED=1 for xl if the disk is "
@@ -148,14 +194,9 @@ tl::unexpected<Error> conflict_error(const std::string& disk, const Holders& hol
     if (other.state == Holder::State::kIncoming && other != conflict)
       text += ", and " + describe_holder(other);
   }
-  if (!conflict.is_saved() && holders.size() > 1) return rejected(text);
-  if (!conflict.is_saved()) {
-    return rejected(text, fmt::format("if {0} is dead, run 'vxs pool release {0}'", conflict.host));
-  }
-  return rejected(
-      text, fmt::format(
-                "run 'xl restore' there, or give up the image with 'vxs pool release {} --disk {}'",
-                conflict.host, disk));
+  if (!conflict.is_saved() && conflict.draining.empty() && holders.size() > 1)
+    return rejected(text);
+  return rejected(text, holder_advice(disk, conflict));
 }
 
 /// Refuses an override if etcd lists another holder, even if etcd cannot grant locks.
@@ -173,8 +214,9 @@ Result<void> check_listed_holders(Etcd& etcd, const Machine& machine, const Atta
     // A restored etcd may lack the saved holder.
     if (attachment.is_restore) (void)consume_saved_holder(holders, claim);
     const Holder* const other = find_conflict(holders, claim);
-    if (other == nullptr) return {};
-    return conflict_error(attachment.disk, holders, *other);
+    if (other != nullptr) return conflict_error(attachment.disk, holders, *other);
+    VXS_TRY(check_start(etcd, local, attachment, id));
+    return {};
   });
 }
 
@@ -230,7 +272,8 @@ Result<LocalLock::State> HostLocks::attach(const Attachment& attachment,
     if (LocalLock* const lock = local.find(id)) {
       lock->devices.clear();
       // The new holder may have replaced the saved one in etcd.
-      if (is_unavailable && attachment.is_restore) lock->holder.state = Holder::State::kSaved;
+      if (attachment.is_restore && (is_unavailable || outcome.error().code == EEXIST))
+        lock->holder.state = Holder::State::kSaved;
     }
   }));
   VXS_TRY(outcome);
@@ -241,6 +284,11 @@ Result<void> HostLocks::try_grant(const Attachment& attachment, const std::strin
   if (attachment.override_unavailable)
     VXS_TRY(check_listed_holders(etcd_, machine_, attachment, id));
   const LockView view = VXS_TRY(check_ready());
+  const auto check_vm = [&]() -> Result<Transaction> {
+    const LocalLocks local = VXS_TRY(update_local_locks(machine_));
+    return check_start(etcd_, local, attachment, id);
+  };
+  const Result<Transaction> unique = check_vm();
   const auto add_claim = [&](Holders& holders) -> Result<void> {
     const LocalLocks local = VXS_TRY(update_local_locks(machine_));
     tidy_holders(holders, machine_, local, &view);
@@ -255,10 +303,16 @@ Result<void> HostLocks::try_grant(const Attachment& attachment, const std::strin
       }
       return conflict_error(attachment.disk, holders, *other);
     }
+    // A conflict on the disk itself is the more useful error.
+    if (!unique) return tl::unexpected(unique.error());
     holders.push_back(std::move(claim));
     return {};
   };
-  VXS_TRY(update_lock(etcd_, attachment.disk, {view.generation_guard}, add_claim));
+  Transaction grant = unique.value_or(Transaction());
+  grant.guards.push_back(view.generation_guard);
+  VXS_TRY(update_lock(etcd_, attachment.disk, std::move(grant), add_claim));
+  // Overrides, and hosts that run 0.6.0, add holders without failing those guards.
+  VXS_TRY(check_vm());
 
   // The commit may have reached another cluster than the first check did. Also, a sync does not
   // report a pending lock, so the grant is void once this host has started to report to a new
@@ -277,10 +331,36 @@ Result<void> HostLocks::try_grant(const Attachment& attachment, const std::strin
   return outcome;
 }
 
+Result<std::optional<std::string>> HostLocks::begin_drain(const std::string& device) {
+  std::optional<std::string> disk;
+  const auto mark = [&](LocalLocks& local) {
+    for (LocalLock& lock : local.locks) {
+      if (!lock.is_in_use() || !lock.devices.contains(device)) continue;
+      lock.holder.draining.insert(device);
+      // The counters include the writes of the other device, which will wait for both.
+      const auto keeps_disk = [&lock](const LocalLock& other) {
+        return other.disk == lock.disk && other.state == LocalLock::State::kLocked &&
+               has_open_device(other);
+      };
+      if (std::ranges::none_of(local.locks, keeps_disk)) disk = lock.disk;
+    }
+  };
+  VXS_TRY(update_local_locks(machine_, mark, LockUpdate::kDetach));
+  return disk;
+}
+
+bool HostLocks::is_draining(const std::string& device) const {
+  const auto local = read_local_locks(machine_.run_dir);
+  return !local || std::ranges::any_of(local->locks, [&device](const LocalLock& lock) {
+    return lock.holder.draining.contains(device);
+  });
+}
+
 Result<void> HostLocks::detach(const Detachment& detachment, std::chrono::milliseconds timeout) {
   std::map<std::string, std::string> disks;  // by holder ID
   const auto remove_device = [&](LocalLocks& local) {
     for (LocalLock& lock : local.locks) {
+      if (lock.holder.draining.erase(detachment.device) == 0 && detachment.has_drained) continue;
       if (lock.devices.erase(detachment.device) == 0) continue;
       disks[lock.holder.id] = lock.disk;
       if (detachment.is_saved) {
@@ -460,7 +540,7 @@ Result<void> HostLocks::repeat_release(const ForcedRelease& release, const LockV
   const LockTable table = VXS_TRY(read_lock_table(etcd_));
   for (const auto& [disk, holders] : table) {
     if (holders && release.covers(disk) && std::ranges::any_of(*holders, is_ended))
-      VXS_TRY(update_lock(etcd_, disk, {view.generation_guard}, remove));
+      VXS_TRY(update_lock(etcd_, disk, {.guards = {view.generation_guard}}, remove));
   }
   return {};
 }
@@ -493,7 +573,8 @@ Result<Holders> HostLocks::sync_disk(const std::string& disk, const LockView& vi
   const bool reinstates_saved =
       view.observation.is_behind(before.last_seen) && !was_removed && must_report(machine_, view);
   Holders result;
-  VXS_TRY(update_lock(etcd_, disk, {view.generation_guard}, [&](Holders& holders) -> Result<void> {
+  const Transaction guarded{.guards = {view.generation_guard}};
+  VXS_TRY(update_lock(etcd_, disk, guarded, [&](Holders& holders) -> Result<void> {
     const LocalLocks local = VXS_TRY(update_local_locks(machine_));
     tidy_holders(holders, machine_, local, &view);
     for (const LocalLock& lock : local.locks) {

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "replication/locks/duplicate_vm.hh"
 #include "replication/locks/local_locks.hh"
 #include "replication/locks/lock_store.hh"
 #include "store/base/result.hh"
@@ -26,6 +27,7 @@ struct Attachment {
   bool is_receiver = false;           ///< the toolstack is receiving the VM in a migration
   bool is_restore = false;            ///< the toolstack is restoring the VM from a saved image
   bool override_unavailable = false;  ///< proceed without the lock instead of failing with kIo
+  NameExemption may_share_name{};
 };
 
 /// The removal of a device. By default, its lock is released unless another device needs it.
@@ -33,6 +35,7 @@ struct Detachment {
   std::string device;
   std::chrono::milliseconds keep{};  ///< keep the lock this long for the VM's next domain
   bool is_saved = false;             ///< keep the lock until the VM is restored
+  bool has_drained = false;  ///< do nothing if the device is no longer draining; see begin_drain()
 };
 
 /// The findings of a sync.
@@ -57,6 +60,15 @@ class HostLocks {
   /// is unavailable or the generation is blocked; kDamaged.
   [[nodiscard]] Result<LocalLock::State> attach(const Attachment& attachment,
                                                 std::chrono::milliseconds timeout);
+
+  /// Records locally that a device has closed. Returns its disk if the caller must wait for the
+  /// last writes before detach(), which the next sync() reports to the pool. Returns nullopt if the
+  /// device never wrote, or if another device of this host keeps the disk locked.
+  ///
+  /// A device that attaches the disk in the meantime takes over the lock, and the duty to wait.
+  [[nodiscard]] Result<std::optional<std::string>> begin_drain(const std::string& device);
+  /// Returns false once `device` has been detached, or another device has taken over its lock.
+  [[nodiscard]] bool is_draining(const std::string& device) const;
 
   /// Records that a device no longer writes to its disk. Does nothing for an unknown device. After
   /// kIo, the change is recorded locally, and sync() passes it on to etcd.

@@ -14,13 +14,12 @@ namespace {
 
 constexpr const char* kReleasesKey = "/vxs/lock/releases";
 
-/// Returns the guard that holds while `key` is as in `page`, the reply to a read of that key.
+}  // namespace
+
 Guard guard_unchanged(const std::string& key, const Page& page) {
   if (page.keys.empty()) return {.key = key};
   return {key, page.keys.front().revision, page.keys.front().value};
 }
-
-}  // namespace
 
 Result<LockTable> read_lock_table(Etcd& etcd) {
   LockTable table;
@@ -42,18 +41,17 @@ Error malformed_lock(const std::string& disk) {
       .hint = "check that no host uses the disk, and delete the key with etcdctl"};
 }
 
-Result<void> update_lock(Etcd& etcd, const std::string& disk, std::vector<Guard> guards,
+Result<void> update_lock(Etcd& etcd, const std::string& disk, Transaction transaction,
                          const std::function<Result<void>(Holders&)>& change) {
   const ReadRequest request{.from = kLockPrefix + disk};
   const Page page = VXS_TRY(etcd.read(request));
-  guards.push_back(guard_unchanged(request.from, page));
-  const std::optional<Holders> before = parse_holders(guards.back().value);
+  transaction.guards.push_back(guard_unchanged(request.from, page));
+  const std::optional<Holders> before = parse_holders(transaction.guards.back().value);
   if (!before) return tl::unexpected(malformed_lock(disk));
   Holders holders = *before;
   VXS_TRY(change(holders));
   complete_migrations(holders);
   if (holders == *before) return {};
-  Transaction transaction{.guards = std::move(guards)};
   if (holders.empty()) {
     transaction.deleted_keys.push_back(request.from);
   } else {

@@ -33,10 +33,12 @@ using LockTable = std::map<std::string, std::optional<Holders>>;
 /// Returns the error message, with advice, for a malformed lock.
 [[nodiscard]] Error malformed_lock(const std::string& disk);
 
-/// Passes the holders of `disk` to `change`, and writes any changes provided that `guards` hold.
+/// Returns the guard that holds while `key` is as in `page`, the reply to a read of that key.
+[[nodiscard]] Guard guard_unchanged(const std::string& key, const Page& page);
+
+/// Passes the holders of `disk` to `change`. If they change, commits them as part of `transaction`.
 /// Errors: that of `change`; kDamaged if the lock is malformed.
-[[nodiscard]] Result<void> update_lock(Etcd& etcd, const std::string& disk,
-                                       std::vector<Guard> guards,
+[[nodiscard]] Result<void> update_lock(Etcd& etcd, const std::string& disk, Transaction transaction,
                                        const std::function<Result<void>(Holders&)>& change);
 
 /// The state of the locking protocol, apart from the locks.

@@ -62,6 +62,9 @@ class HostRelease {
       if (!request_.on_released) continue;
       for (const Holder& holder : lock.second) request_.on_released(lock.first, holder);
     }
+    if (request_.on_kept) {
+      for (const auto& [disk, holder] : kept_) request_.on_kept(disk, holder);
+    }
     return add_to_list();
   }
 
@@ -80,11 +83,15 @@ class HostRelease {
       if (!holders && disk == request_.disk) return tl::unexpected(malformed_lock(disk));
       for (const Holder& holder : holders.value_or(Holders{})) {
         if (holder.host != request_.host) continue;
+        if (holder.is_saved() && request_.disk.empty() && !is_awaited_) {
+          kept_.emplace(disk, holder);
+          continue;
+        }
         locks_[disk].push_back(holder);
         if (!holder.is_saved()) writing_boots_.insert(holder.boot_id);
       }
     }
-    if (locks_.empty() && !is_awaited_) {
+    if (locks_.empty() && kept_.empty() && !is_awaited_) {
       return not_found(fmt::format("{} holds no {}", request_.host,
                                    request_.disk.empty() ? "locks" : "lock on that disk"),
                        "'vxs pool locks' lists the hosts and the disks");
@@ -118,7 +125,7 @@ class HostRelease {
   /// Removes `selected` from a lock, unless a boot that writes to it has sent another heartbeat.
   Result<void> release(const std::string& disk, const Holders& selected) {
     const LockView view = VXS_TRY(read_lock_view(etcd_, request_.host));
-    std::vector<Guard> guards;
+    Transaction guarded;
     for (const Holder& holder : selected) {
       if (holder.is_saved()) continue;
       const LockReport* const found = view.find_report(holder.boot_id);
@@ -127,9 +134,9 @@ class HostRelease {
         return rejected("it has resumed its heartbeats",
                         "check that the host is powered off, and repeat this command");
       }
-      guards.push_back({report.key(), report.revision});
+      guarded.guards.push_back({report.key(), report.revision});
     }
-    return update_lock(etcd_, disk, std::move(guards), [&](Holders& holders) -> Result<void> {
+    return update_lock(etcd_, disk, std::move(guarded), [&](Holders& holders) -> Result<void> {
       std::erase_if(holders, [&selected](const Holder& holder) {
         return std::ranges::count(selected, holder.id, &Holder::id) > 0;
       });
@@ -165,6 +172,7 @@ class HostRelease {
   const ReleaseRequest& request_;
   std::map<std::string, Holders> locks_;  ///< the holders to remove, by disk
   std::set<std::string> writing_boots_;   ///< the boots of those that are not saved
+  std::map<std::string, Holder> kept_;    ///< the saved holders that remain, by disk
   bool is_awaited_ = false;
   HeartbeatWatch watch_;
   bool needs_dead_host_ = true;  ///< otherwise only `writing_boots_` must be silent

@@ -15,7 +15,9 @@ namespace vxs::replication {
 
 struct ReleaseRequest {
   std::string host;
-  std::string disk{};  ///< empty to release all disks, and to declare the host dead
+  /// Empty to declare the host dead, and to release all disks except those of its saved VMs. A
+  /// release that ends a generation's wait includes those, because the table may be out of date.
+  std::string disk{};
   /// Makes sure that the host is powered off. Empty if the administrator has already done so.
   std::function<Result<void>()> fence{};
   /// Optionally returns the latest revision at which the host's other services wrote to etcd.
@@ -24,6 +26,8 @@ struct ReleaseRequest {
   std::function<Result<void>()> check_is_off{};
   /// Optional. Called for each released holder, so also if the release of another disk fails.
   std::function<void(const std::string& disk, const Holder& holder)> on_released{};
+  /// Optional. Called for each saved holder that a successful release leaves.
+  std::function<void(const std::string& disk, const Holder& holder)> on_kept{};
   std::chrono::milliseconds timeout{15'000};  ///< for each operation in etcd
 };
 

@@ -10,9 +10,11 @@ import pathlib
 import shutil
 import subprocess
 import tempfile
+import threading
 import unittest
 
-from programs import BUILD, SOURCE, Etcd, free_port
+from programs import BUILD, SOURCE, Etcd, free_port, wait_until
+from stalled_storage import StalledStorage
 
 XEN_SCRIPTS = pathlib.Path("/etc/xen/scripts")
 REPLICATE = BUILD / "replication/vxenstored-replicate"
@@ -64,7 +66,7 @@ class Host:
     def configure(self, url):
         (self.dir / "new.toml").write_text(
             f'[replication]\netcd = ["{url}"]\nname = "{self.dir.name}"\n'
-            f'lock-dir = "{self.dir}/locks"\n')
+            f'lock-dir = "{self.dir}/locks"\nallow-duplicates = ["sys-*"]\n')
         (self.dir / "new.toml").rename(self.dir / "config.toml")
 
     def replicate(self, *args):
@@ -96,10 +98,10 @@ class Host:
             status = int(self.toolstack.stderr.readline())
         return error.read_text() if status else ""
 
-    def add(self, command, domid, name="web1", **options):
+    def add(self, command, domid, name="web1", uuid=UUID, **options):
         self.node(f"/local/domain/{domid}/name").write_text(name)
         if domid != 0:
-            self.node(f"/local/domain/{domid}/vm").write_text(f"/vm/{UUID}")
+            self.node(f"/local/domain/{domid}/vm").write_text(f"/vm/{uuid}")
         error = self.hotplug("add", command, domid, "--p---", **options)
         if error:
             self.remove(command, domid, "--p---", **options)
@@ -123,7 +125,7 @@ class Hotplug(unittest.TestCase):
 
     def setUp(self):
         self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        for prefix in ("/vxs/host/", "/vxs/lock/"):
+        for prefix in ("/vxs/host/", "/vxs/lock/", "/vxs/vm/"):
             self.etcd.etcdctl("del", "--prefix", prefix)
         self.a, self.b = (Host(self.dir, name, self.etcd.url) for name in "ab")
         for host in (self.a, self.b):
@@ -150,6 +152,63 @@ class Hotplug(unittest.TestCase):
         self.assertIn("in use by", self.b.add("xl create", 1))
         self.a.remove("xl block-detach", 1, "-b----")
         self.assertEqual(self.b.add("xl create", 1), "")
+
+    def test_vm_is_refused_although_its_disk_has_another_name(self):
+        (self.b.dir / "disks/web1").rename(self.b.dir / "disks/alias")
+        other = UUID[:-1] + "2"
+        self.start(self.a, "xl create", 1)
+        self.assertIn("same UUID", self.b.add("xl create", 1, "sys-net"))
+        for name in ("web1", "web1--migratedaway"):
+            self.etcd.etcdctl("put", f"/vxs/vm/a/{UUID}", json.dumps({"name": name}))
+            self.assertIn("same name", self.b.add("xl create", 2, uuid=other))
+        self.etcd.etcdctl("put", f"/vxs/vm/a/{UUID}", json.dumps({"name": "renamed"}))
+        self.start(self.b, "xl create", 3, uuid=other)
+        for host, domid, uuid in ((self.a, 1, UUID), (self.b, 3, other)):
+            host.remove("xl destroy", domid, "--p---")
+            self.start(host, "xl create", 4, "sys-net", uuid=uuid)
+
+    def use_disk(self, path):
+        for host in (self.a, self.b):
+            host.disk = path
+            (host.dir / "disks/web1").unlink()
+            (host.dir / "disks/web1").symlink_to(path)
+
+    def expect_draining(self):
+        wait_until(lambda: '"draining":true' in self.b.replicate("pool", "locks", "--json"), "the lock is draining")
+        self.assertRegex(self.b.add("xl create", 1), "in flight.*storage paths of a")
+        self.assertRegex(self.b.replicate("pool", "locks"), "web1 +a +draining")
+
+    def test_lock_outlasts_a_killed_script_until_the_storage_returns(self):
+        storage = self.enterContext(StalledStorage(self.dir))
+        self.use_disk(storage.device)
+        storage.iostats.write_text("0")
+        self.start(self.a, "xl create", 1)
+        self.assertEqual(storage.iostats.read_text(), "1\n")
+        # As with a requeued request, no counter shows this write.
+        storage.iostats.write_text("0")
+        storage.stall_a_write()
+        write_script(self.a.dir / "block", 'cut -d " " -f 4 /proc/$PPID/stat >"$HOST/script"')
+        self.a.node("backend/vbd/1/51712/physical-device").write_text("7:0")
+        save = threading.Thread(target=self.a.hotplug, args=("remove", "xl save", 1, "--pss-"))
+        save.start()
+        self.expect_draining()
+        os.kill(int((self.a.dir / "script").read_text()), 9)
+        save.join()
+        self.a.replicate("lock", "sync")
+        self.expect_draining()
+        storage.resume()
+        wait_until(lambda: '"saved"' in self.b.replicate("pool", "locks", "--json"), "the VM is saved")
+
+    def test_manual_detach_waits_for_the_loop_device_of_an_image(self):
+        storage = self.enterContext(StalledStorage(self.dir))
+        self.use_disk(storage.image)
+        self.start(self.a, "xl create", 1)
+        storage.stall_a_write()
+        detach = subprocess.Popen([self.a.dir / "vxenstored-replicate", "lock", "detach", "vbd/1/51712"])
+        self.expect_draining()
+        storage.resume()
+        self.assertEqual(detach.wait(60), 0)
+        self.expect()
 
     def test_only_a_successful_restore_ends_a_saved_lock(self):
         self.save("xl -vvv -f sav web1 image")

@@ -394,6 +394,13 @@ class Cluster(unittest.TestCase):
         self.expect_lock_stays("web1 is saved")
         self.assertEqual((self.fences, self.places("web1")), (["host-c"], []))
 
+    def test_failover_leaves_the_lock_of_a_saved_vm(self):
+        self.create()
+        self.c.check(f"xl create /etc/xen/{VMS[1]}.cfg; xl save {VMS[1]}")
+        self.c.power_off()
+        self.await_restart("web1", "plain")
+        self.assertRegex(self.a.check("vxs pool locks"), rf"{VMS[1]} +host-c +saved ")
+
 
 def run_in_parallel():
     """Runs each test in its own process, and therefore in its own namespaces."""

@@ -32,8 +32,13 @@ Attachment web1(std::uint32_t domid = 1, const std::string& disk = "web1") {
   return {.disk = disk,
           .device = fmt::format("vbd/{}", domid),
           .domid = domid,
-          .uuid = "u1",
-          .vm = "web1"};
+          .uuid = disk == "web1" ? "u1" : disk,
+          .vm = disk};
+}
+// The VM web1 on a host where its disk has another identity.
+Attachment misnamed(Attachment attachment = web1(), const std::string& disk = "alias") {
+  attachment.disk = disk;
+  return attachment;
 }
 Attachment with(bool Attachment::*flag, Attachment attachment = web1()) {
   attachment.*flag = true;
@@ -605,7 +610,7 @@ TEST_F(PoolLock, ReleaseOutlastsEveryEarlierBackupInAnyOrderOfReports) {
     backups.push_back(etcd);
     ASSERT_TRUE(a.save());
     backups.push_back(etcd);
-    ASSERT_EQ(b.release({.host = "a"}), "");
+    ASSERT_EQ(b.release({.host = "a", .disk = "web1"}), "");
     ASSERT_EQ(c.attach(), "");
     ASSERT_TRUE(c.detach());
     std::filesystem::remove_all((round < 3 ? b : c).machine.state_dir);
@@ -791,6 +796,150 @@ TEST_F(PoolLock, RestoredPoolReleasesAllMissingMachinesTogetherAndWithoutAFence)
   EXPECT_EQ(a.attach(), "");
 }
 
+TEST_F(PoolLock, OrdinaryReleaseLeavesSavedLocks) {
+  ASSERT_EQ(a.attach() + a.attach(web1(2, "running")), "");
+  ASSERT_TRUE(a.save());
+  std::string kept;
+  const auto on_kept = [&kept](const std::string& disk, const Holder&) { kept += disk; };
+  for (int i = 0; i < 2; ++i) EXPECT_EQ(b.release({.host = "a", .on_kept = on_kept}), "");
+  EXPECT_EQ(kept, "web1web1");
+  EXPECT_EQ(holders(), "a(saved)");
+  EXPECT_THAT(b.attach(), HasSubstr("saved on a"));
+  a.reboot();
+  a.settle();
+  EXPECT_EQ(a.attach(kRestore), "");
+}
+
+TEST_F(PoolLock, RestoreOfEtcdEndsTheSavedLocksOfAReleasedHost) {
+  ASSERT_EQ(a.attach(), "");
+  ASSERT_TRUE(a.save());
+  const FakeEtcd backup = etcd;
+  ASSERT_EQ(b.release({.host = "a"}), "");
+  restore(backup);
+  for (const Node* node : {&b, &c, &a}) EXPECT_EQ(node->sync(), "");
+  EXPECT_THAT(a.attach(kRestore), HasSubstr("may have changed"));
+}
+
+TEST_F(PoolLock, ReleaseThatEndsARestoresWaitIncludesSavedLocks) {
+  ASSERT_EQ(a.attach(), "");
+  ASSERT_TRUE(a.save());
+  restore(FakeEtcd(etcd));
+  ASSERT_EQ(b.sync() + c.sync(), "");
+  ASSERT_EQ(b.release({.host = "a"}), "");
+  EXPECT_EQ(holders(), "");
+}
+
+TEST_F(PoolLock, DrainingDeviceKeepsItsLockFromEveryOtherHost) {
+  ASSERT_EQ(a.attach(), "");
+  EXPECT_EQ(a.locks->begin_drain("vbd/1").value(), "web1");
+  EXPECT_EQ(a.sync(), "");
+  for (const std::string& error : {b.attach(), b.attach(kReceive), b.attach(kOverride)})
+    EXPECT_THAT(error, ContainsRegex("in flight.*storage paths of a.*lock detach vbd/1"));
+  EXPECT_THAT(a.attach(with(&Attachment::is_restore, web1(2))), HasSubstr("in flight"));
+  EXPECT_TRUE(a.locks->detach({.device = "vbd/1", .has_drained = true}, 0ms));
+  EXPECT_EQ(b.attach(), "");
+}
+
+TEST_F(PoolLock, OnlyTheLastDeviceOfADiskDrains) {
+  ASSERT_EQ(a.attach() + a.attach(with(&Attachment::is_receiver, web1(2))), "");
+  EXPECT_EQ(a.locks->begin_drain("vbd/1").value(), std::nullopt);
+  EXPECT_EQ(a.locks->begin_drain("vbd/2").value(), "web1");
+  EXPECT_EQ(a.locks->begin_drain("unknown").value(), std::nullopt);
+}
+
+TEST_F(PoolLock, LateDrainNeitherSavesNorUnlocksADiskThatIsInUseAgain) {
+  ASSERT_EQ(a.attach(), "");
+  // The same device is plugged in again, and then a new domain starts.
+  for (const std::uint32_t domid : {1U, 2U}) {
+    ASSERT_TRUE(a.locks->begin_drain("vbd/1").value());
+    EXPECT_TRUE(a.locks->is_draining("vbd/1"));
+    ASSERT_EQ(a.attach(web1(domid)), "");
+    EXPECT_FALSE(a.locks->is_draining("vbd/1"));
+    EXPECT_TRUE(a.locks->detach({.device = "vbd/1", .is_saved = true, .has_drained = true}, 0ms));
+    EXPECT_EQ(a.sync(), "");
+    EXPECT_EQ(holders(), "a");
+  }
+}
+
+TEST_F(PoolLock, VmIsRefusedByUuidOrNameWhateverItsDisk) {
+  Attachment renamed = misnamed(), new_uuid = misnamed();
+  renamed.vm = "other";
+  new_uuid.uuid = "u2";
+  ASSERT_EQ(a.attach(), "");
+  EXPECT_THAT(b.attach(renamed), ContainsRegex("same UUID.*web1 is in use by web1 on a"));
+  EXPECT_THAT(b.attach(new_uuid), ContainsRegex("same name.*allow-duplicates"));
+  EXPECT_THAT(b.attach(misnamed(kOverride)), HasSubstr("same UUID"));
+  ASSERT_TRUE(a.save());
+  EXPECT_THAT(b.attach(misnamed()), HasSubstr("'vxs pool release a --disk web1'"));
+  EXPECT_EQ(holders(), "a(saved)");
+  renamed.may_share_name = new_uuid.may_share_name = [](const Holder&) { return true; };
+  EXPECT_THAT(b.attach(renamed), HasSubstr("same UUID"));
+  EXPECT_EQ(b.attach(new_uuid), "");
+}
+
+TEST_F(PoolLock, OverrideRespectsADuplicateWhileNewLocksAreBlocked) {
+  ASSERT_EQ(a.attach(), "");
+  etcd.keys().erase(kGenerationKey);
+  EXPECT_THAT(b.attach(misnamed(kOverride)), HasSubstr("same UUID"));
+}
+
+TEST_F(PoolLock, ExactlyOneOfTwoSimultaneousStartsSucceeds) {
+  for (std::string Attachment::*const field : {&Attachment::vm, &Attachment::uuid}) {
+    Attachment rival = misnamed();
+    rival.*field = "other";
+    // The commit of a arrives between that of b and its next read.
+    a.link.next_commit = [&](const Transaction& first) {
+      CommitResult result;
+      b.link.next_commit = [&](const Transaction& second) {
+        CommitResult own = etcd.commit(second);
+        result = etcd.commit(first);
+        return own;
+      };
+      EXPECT_EQ(b.attach(rival), "");
+      return result;
+    };
+    EXPECT_THAT(a.attach(web1(), 1min), HasSubstr("has locked another disk"));
+    EXPECT_EQ(holders(), "b");
+    ASSERT_TRUE(b.detach());
+    sync_all();
+  }
+}
+
+TEST_F(PoolLock, LockThatAnOlderHostTakesDuringARestoreStopsItAndKeepsTheImage) {
+  ASSERT_EQ(a.attach(), "");
+  ASSERT_TRUE(a.save());
+  const std::string key = std::string(kLockPrefix) + "alias";
+  a.link.next_commit = [&](const Transaction& transaction) {
+    (void)etcd.commit({.puts = {{key, "host=b boot=1 id=1 uuid=u1 since=1 state=running vm=x"}}});
+    return etcd.commit(transaction);
+  };
+  EXPECT_THAT(a.attach(kRestore), HasSubstr("same UUID"));
+  etcd.keys().erase(key);
+  EXPECT_EQ(a.sync(), "");
+  EXPECT_EQ(a.attach(kRestore), "");
+}
+
+TEST_F(PoolLock, BootLoadersZeroUuidsAndTruncatedNamesAreNotDuplicates) {
+  Attachment anonymous = web1();
+  anonymous.uuid = "00000000-0000-0000-0000-000000000000";
+  anonymous.vm = std::string(kMaxVmNameBytes, 'x');
+  for (const Attachment& attachment : {web1(0), anonymous}) {
+    EXPECT_EQ(a.attach(attachment), "");
+    EXPECT_EQ(b.attach(misnamed(attachment)), "");
+  }
+}
+
+TEST_F(PoolLock, BothEndsOfAMigrationAttachDisksAndReboot) {
+  ASSERT_EQ(a.attach(), "");
+  EXPECT_EQ(b.attach(misnamed(kReceive)), "");
+  Attachment second = misnamed(web1(), "second");
+  second.device = "vbd/1/2";
+  EXPECT_EQ(a.attach(second), "");
+  EXPECT_TRUE(b.detach(1, 1h));
+  EXPECT_EQ(b.attach(misnamed(web1(2), "third")), "");
+  EXPECT_THAT(a.attach(misnamed(web1(3), "fourth")), HasSubstr("same UUID"));
+}
+
 TEST(ReleaseList, KeepsOnlyTheLatestReleases) {
   ReleaseList list;
   for (std::uint64_t i = 0; i <= kMaxListedReleases; ++i)
@@ -814,7 +963,9 @@ TEST(ReleaseList, OneHostDoesNotDisplaceAnother) {
 class PoolLockModel : public PoolLock {
  protected:
   void start(Node& node, bool is_restore) {
-    if (writer == &node || !node.attach(is_restore ? kRestore : web1()).empty()) return;
+    if (writer == &node) return;
+    const Attachment vm = is_restore ? kRestore : web1();
+    if (!node.attach(misnames_disk ? misnamed(vm, node.machine.host) : vm).empty()) return;
     EXPECT_EQ(writer, nullptr) << "two writers";
     // A restore of etcd may end a saved lock, but never brings one back.
     if (is_restore || !restores_etcd) {
@@ -831,8 +982,11 @@ class PoolLockModel : public PoolLock {
     if (writer == &dead || node.link.next_commit) return;
     dead.link.delayed = {};
     if (!node.release({.host = dead.machine.host}).empty()) return;
+    // A host is removed only once it holds no locks.
+    if (grants % 2 != 0) return;
+    (void)node.release({.host = dead.machine.host, .disk = "web1"});
     if (saved_on == &dead) saved_on = nullptr;
-    if (grants % 2 == 0) remove_and_add(dead.machine.host);
+    remove_and_add(dead.machine.host);
   }
 
   void step(Node& node, std::uint64_t choice) {
@@ -859,6 +1013,15 @@ class PoolLockModel : public PoolLock {
       for (Node* const other : {&a, &b, &c}) other->link.delayed = {};
     }
     if (choice == 23 && restores_etcd) release(node);
+    if (choice == 24 && misnames_disk) {
+      // Another host starts the VM between this host's checks and its commit.
+      node.link.next_commit = [this, &node](const Transaction& transaction) {
+        start(&node == &a ? b : a, false);
+        return etcd.commit(transaction);
+      };
+      start(node, false);
+      node.link.next_commit = {};
+    }
     if (choice > 22) node.sync();
   }
 
@@ -874,12 +1037,18 @@ class PoolLockModel : public PoolLock {
   }
 
   bool restores_etcd = false;
+  bool misnames_disk = false;  // the disk has another identity on each host
   FakeEtcd backup = etcd;
   Node *writer = nullptr, *saved_on = nullptr;
   std::size_t grants = 0;
 };
 
 TEST_F(PoolLockModel, SavedDiskGoesOnlyToItsRestore) { run(); }
+
+TEST_F(PoolLockModel, MisnamedDiskHasOneWriter) {
+  misnames_disk = true;
+  run();
+}
 
 TEST_F(PoolLockModel, RestoresOfEtcdNeverGiveTwoWritersOrAStaleImage) {
   restores_etcd = true;

@@ -182,6 +182,10 @@ class Administrator:
                 return None
             result = self.hosts[admin].run(" ".join(words))
             is_needless = not must_find_locks and "holds no lock" in result.stdout
+            # The administrator gives up the images that a host's release has left.
+            for advice in re.findall(r"to give up the image, run '(.*?)'", result.stdout):
+                if (abandoned := self.hosts[admin].run(advice)).returncode:
+                    return abandoned
             if "all missing machines" in result.stdout:  # that advice replaces this command
                 must_find_locks = False
             return None if is_needless else result
