@@ -167,10 +167,12 @@ ReleaseRequest make_release_request(Etcd& etcd, const std::string& host,
                                           holder_state_name(holder.state), holder.uuid));
   };
   request.on_kept = [](const std::string& disk, const Holder& holder) {
-    fmt::print(stderr,
-               "Kept {0}, which is {1}\nhint: to give up the image, run 'vxs pool release {2} "
-               "--disk {0}'\n",
-               protocol::escaped(disk), describe_holder(holder), holder.host);
+    const std::string name = protocol::escaped(disk);
+    const Error note{
+        .message = fmt::format("Kept {}, which is {}", name, describe_holder(holder)),
+        .hint = fmt::format("to give up the image, run 'vxs pool release {} --disk {}'",
+                            holder.host, name)};
+    fmt::print(stderr, "{}\n", error_lines(note));
   };
   if (options.already_fenced) {
     record.fencing = "already-fenced";

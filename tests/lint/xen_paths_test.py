@@ -32,6 +32,8 @@ HELPERS = {
         ("std::rename(a, b)", "env.rename_file(a, b)", "::fsync(fd)"),
         # The journal and the history have their own crash ordering.
         ("store/base/", "store/journal/", "store/history/", "daemon/files/journal_files.cc",
+         # This flushes a guest's disk, and writes to sysfs.
+         "replication/locks/pending_writes.cc",
          # These move existing files, or create directories.
          "daemon/history/history_storage.cc", "daemon/logging/trace_file.cc", "daemon/process/directories.cc",
          "daemon/supervisor/protocol/handover.cc", "daemon/update/take_over.cc", "tools/vxs/commands/import.cc",

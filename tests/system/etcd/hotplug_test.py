@@ -184,8 +184,7 @@ class Hotplug(unittest.TestCase):
         storage.iostats.write_text("0")
         self.start(self.a, "xl create", 1)
         self.assertEqual(storage.iostats.read_text(), "1\n")
-        # As with a requeued request, no counter shows this write.
-        storage.iostats.write_text("0")
+        storage.hide_requests()
         storage.stall_a_write()
         write_script(self.a.dir / "block", 'cut -d " " -f 4 /proc/$PPID/stat >"$HOST/script"')
         self.a.node("backend/vbd/1/51712/physical-device").write_text("7:0")

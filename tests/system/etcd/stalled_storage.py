@@ -25,6 +25,13 @@ class StalledStorage(contextlib.ExitStack):
         self.callback(self.iostats.write_text, "1")
         self.callback(self.resume)
 
+    def hide_requests(self):
+        """Makes the counters read zero, as they do while multipath has requeued every request."""
+        zeros, counters = self._volume.with_name("zeros"), self.iostats.parent.with_name("inflight")
+        zeros.write_text("0 0\n")
+        run("mount", "--bind", zeros, counters)
+        self.callback(run, "umount", "--lazy", counters)
+
     def stall_a_write(self):
         """Submits a write as blkback does, past the page cache."""
         run("fsfreeze", "--freeze", self._mount)
