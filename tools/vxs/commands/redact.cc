@@ -294,9 +294,11 @@ int run(Context& context, const RedactOptions& options) {
   const auto location = context.source.location();
   if (!location) return report(context, location.error());
   // Without a path, apply the built-in rules for this kind of store.
-  const auto& daemon = context.source.daemon();
   config::Config defaults;
-  if (daemon && daemon->restores_from_history) defaults.on_reboot = config::OnReboot::kRestore;
+  if (!options.path && location->is_own_history) {
+    const auto& daemon = context.source.daemon();
+    if (daemon && daemon->restores_from_history) defaults.on_reboot = config::OnReboot::kRestore;
+  }
   std::vector<std::string> rules = defaults.redaction_rules();
   std::string subject = "passwords, clipboard contents or other known credentials";
   if (options.path) {
@@ -315,6 +317,7 @@ int run(Context& context, const RedactOptions& options) {
         "credentials and disk targets count. For any other secret, specify its path.\n");
   }
   if (options.dry_run) return kExitOk;
+  const auto& daemon = context.source.daemon();
   const std::string journal =
       journal_directory(context.common, *location, daemon ? &*daemon : nullptr);
   context.out.write(
