@@ -15,7 +15,7 @@ class PoolBackup(unittest.TestCase):
             host = boot(stack, "host-a", create_network())
             host.check(f"vxs pool restore {backup}")
             host.wait_for("vxs pool locks", r"(?s)^(?=.*vm1 +host-b)(?=.*vm2 +host-b +saved)")
-            host.wait_for(lock(1), "in use by vm1 on host-b")
+            host.wait_for(lock(1), "waiting for the locks of host-b")
             host.check("vxs pool release host-b --already-fenced; systemctl enable --now vxenstored-ha")
             host.wait_for(lock(1), "^disk=")
             host.wait_for("vxs pool recover --accept-loss --from-etcd || true; "

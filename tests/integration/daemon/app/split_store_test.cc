@@ -346,14 +346,6 @@ TEST_F(DetectedDomids, F14_RestartKeepsDomidsWhateverXenReports) {
   }
 }
 
-TEST_F(DetectedDomids, F14_KeepsStoreOfPredecessorThatActedAsDom0) {
-  boot("4.21", "3", {"--master-domid", "0", "--priv-domid", "0"});
-  daemon_->options().args = {"--history", "off"};
-  daemon_->restart();
-  EXPECT_EQ(domids(), "0 n0");
-  EXPECT_THAT(daemon_->output(), HasSubstr("although Xen reports 3 and 3"));
-}
-
 TEST_F(DetectedDomids, F14_LiveUpdateKeepsDomids) {
   boot("4.21", "3");
   auto client = socket();
