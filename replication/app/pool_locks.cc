@@ -15,6 +15,7 @@
 #include "replication/app/fence_command.hh"
 #include "replication/app/stores.hh"
 #include "replication/ha/ha_keys.hh"
+#include "replication/ha/service/serve_options.hh"
 #include "replication/locks/confirmation.hh"
 #include "replication/locks/release.hh"
 #include "replication/pool/members.hh"

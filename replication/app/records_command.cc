@@ -10,6 +10,7 @@
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
 #include "replication/ha/ha_keys.hh"
+#include "replication/ha/service/serve_options.hh"
 #include "replication/locks/confirmation.hh"
 #include "replication/pool/members.hh"
 #include "replication/vms/vm_entry.hh"

@@ -121,7 +121,7 @@ std::string command_synopsis(const CLI::App& command, const HelpStyle& style) {
     if (option->get_expected_max() > 2) text += "...";
     arguments += option->get_required() ? ' ' + text : " [" + text + ']';
   }
-  const std::string synopsis = name + " [OPTIONS]" + options + arguments;
+  std::string synopsis = name + " [OPTIONS]" + options + arguments;
   constexpr std::size_t kLabelColumns = std::string_view("Usage: ").size();
   if (kLabelColumns + synopsis.size() <= kHelpColumns) return synopsis;
   return std::string(trim(wrap_help_text(synopsis, kLabelColumns + 4)));

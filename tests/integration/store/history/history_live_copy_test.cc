@@ -188,7 +188,7 @@ TEST_F(HistoryLiveCopyTest, KeepsSupersededPacksWhoseMergeWasNotCopied) {
 TEST_F(HistoryLiveCopyTest, RandomCopiesKeepTheirCompleteCommits) {
   random.seed(support::run_seed(1));
   run_epochs(1);
-  const std::uint64_t count = support::run_size(support::quick_or_full(25, 200));
+  const std::uint64_t count = support::run_size(support::quick_or_full(25U, 200U));
   std::uint64_t incomplete = 0;
   for (std::uint64_t i = 0; i < count && !HasFailure(); ++i) {
     SCOPED_TRACE("copy " + std::to_string(i));
