@@ -591,7 +591,8 @@ class HistoryOnSmallDisk : public HistoryProcessTest {
     std::mt19937 random(1);
     std::string value(4000, 0);
     for (int i = 0; i < 2000; ++i) {
-      std::ranges::generate(value, [&random] { return static_cast<char>(random()); });
+      // No ASCII, because the search for credentials is slow with sanitizers.
+      std::ranges::generate(value, [&random] { return static_cast<char>(random() | 0x80U); });
       const std::vector<store::Change> changes = {{.kind = store::ChangeKind::kWrite,
                                                    .implicit = false,
                                                    .path = "/0",
