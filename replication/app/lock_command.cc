@@ -74,6 +74,9 @@ int attach_disk(HostLocks& locks, Etcd& etcd, const Options& common, const LockO
     return is_renamed(etcd, other, attachment.vm);
   };
   const auto state = locks.attach(attachment, options.timeout);
+  // A failure may leave the lock taken too, if etcd's reply is lost.
+  std::error_code ignored;
+  record_target(target_link(common, *disk), std::filesystem::canonical(options.path, ignored));
   if (!state) {
     Error error = with_outage_advice(state.error(), common.uses_own_etcd());
     if (error.kind == Error::Kind::kIo && error.code != EBUSY) {
@@ -84,8 +87,6 @@ int attach_disk(HostLocks& locks, Etcd& etcd, const Options& common, const LockO
     return report_failure(fmt::format("cannot lock disk {}: ", options.path),
                           with_config(common.config, error));
   }
-  std::error_code ignored;
-  record_target(target_link(common, *disk), std::filesystem::canonical(options.path, ignored));
   enable_request_counters(options.path);
   fmt::print("disk={}\n", *disk);
   if (*state == LocalLock::State::kLocked) return kExitOk;
@@ -96,7 +97,8 @@ int attach_disk(HostLocks& locks, Etcd& etcd, const Options& common, const LockO
 }
 
 /// Waits without a timeout until the draining device has no writes in flight.
-void await_writes(HostLocks& locks, const std::filesystem::path& link, const LockOptions& options) {
+Result<void> await_writes(HostLocks& locks, const std::filesystem::path& link,
+                          const LockOptions& options) {
   std::signal(SIGPIPE, SIG_IGN);  // the hotplug script may be killed first
   if (!options.path.empty()) record_target(link, options.path);
   std::error_code ignored;
@@ -104,24 +106,28 @@ void await_writes(HostLocks& locks, const std::filesystem::path& link, const Loc
                                          ? std::filesystem::read_symlink(link, ignored)
                                          : std::filesystem::path(options.path);
   if (path.empty()) {
-    report_error(kExitOk, std::string("warning: cannot check for writes in flight without --path"));
-    return;
+    return rejected("the disk's path is unknown, so writes may still be in flight",
+                    "repeat the command with --path");
   }
   const auto drained = std::async(std::launch::async, [&] {
     while (!flush_pending_writes(path) && locks.is_draining(options.attachment.device))
       std::this_thread::sleep_for(kDrainPoll);
   });
-  if (drained.wait_for(kDrainNotice) == std::future_status::ready) return;
+  if (drained.wait_for(kDrainNotice) == std::future_status::ready) return {};
   report_error(kExitOk,
                fmt::format("waiting until sysfs shows no writes in flight to {}", path.string()));
   (void)locks.sync({});  // shows the reason to the pool, even if the host's service is stopped
   drained.wait();
+  return {};
 }
 
 int detach_disk(HostLocks& locks, const Options& common, const LockOptions& options) {
   const auto disk = locks.begin_drain(options.attachment.device);
   if (!disk) return report_failure("cannot update the lock: ", disk.error());
-  if (*disk) await_writes(locks, target_link(common, **disk), options);
+  if (*disk) {
+    const auto drained = await_writes(locks, target_link(common, **disk), options);
+    if (!drained) return report_failure("cannot release the lock: ", drained.error());
+  }
   Detachment detachment{.device = options.attachment.device,
                         .is_saved = options.is_saved,
                         .has_drained = disk->has_value()};

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <array>
+#include <cerrno>
 #include <chrono>
 #include <fstream>
 #include <optional>
@@ -78,6 +79,16 @@ bool flush_loop_devices(const fs::path& file, const fs::path& sysfs) {
   return !error;
 }
 
+/// A loop device completes a write in this host's page cache.
+bool flush_page_cache(const fs::path& file) {
+  const Descriptor image(::open(file.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+  // A file system that has become read-only discards its dirty pages.
+  if (image) return ::fsync(image.get()) == 0 || errno == EROFS || errno == EINVAL;
+  if (errno != ENOENT && errno != ESTALE) return false;
+  ::sync();  // the file may only have been renamed, or its file system detached
+  return true;
+}
+
 }  // namespace
 
 void enable_request_counters(const fs::path& path, const fs::path& sysfs) {
@@ -88,11 +99,7 @@ bool flush_pending_writes(const fs::path& path, const fs::path& sysfs) {
   if (const auto directory = device_directory(path, sysfs)) return flush_device(path, *directory);
   std::error_code error;
   const fs::path file = fs::canonical(path, error);
-  if (!flush_loop_devices(error ? path : file, sysfs)) return false;
-  // A loop device completes a write in this host's page cache.
-  const Descriptor image(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
-  if (image) (void)::fsync(image.get());
-  return true;
+  return flush_loop_devices(error ? path : file, sysfs) && flush_page_cache(path);
 }
 
 }  // namespace vxs::replication

@@ -16,7 +16,8 @@ void enable_request_counters(const std::filesystem::path& path,
                              const std::filesystem::path& sysfs = "/sys");
 
 /// Returns whether no write to a block device, or to an image file and its loop devices, is
-/// pending. Returns false if a counter is unreadable. Blocks for as long as the storage does.
+/// pending. Returns false if a counter is unreadable or a flush fails. Blocks for as long as the
+/// storage does.
 [[nodiscard]] bool flush_pending_writes(const std::filesystem::path& path,
                                         const std::filesystem::path& sysfs = "/sys");
 

@@ -182,9 +182,9 @@ class Start(AgentTest):
             with self.subTest(time):
                 self.expect_release(replies={"history": history("reboot success", time=time)})
 
-    def test_history_without_times_does_not_prevent_a_failover(self):
-        self.expect_release(replies={"history": history("reboot success").replace("completed", "other")})
-        self.assertIn("history has no times", self.log)
+    def test_fence_without_a_time_is_no_evidence(self):
+        self.expect_refusal("cannot read the time of its fence", [],
+                            replies={"history": history("reboot success").replace("completed", "other")})
 
     def test_newest_fence_counts(self):
         old = history("off success", time="2026-01-04 11:41:07Z")

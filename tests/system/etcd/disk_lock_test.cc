@@ -169,6 +169,21 @@ TEST(DiskLock, ForcedClusterGrantsNothingUntilTheOtherHostHasReported) {
   EXPECT_THAT(b.attach().err, HasSubstr("in use by"));
 }
 
+TEST(DiskLock, LockStaysIfTheWritesInFlightCannotBeChecked) {
+  EtcdCluster etcd(1, kFastElections);
+  const LockHost a(etcd, "a");
+  ASSERT_EQ(a.attach().exit_code, 0);
+  for (const auto& file : std::filesystem::recursive_directory_iterator(a.dir.path())) {
+    if (file.path().filename() == "target-name-web1") std::filesystem::remove(file);
+  }
+  const CompletedProcess refused = a.run({"lock", "detach", "vbd/1"});
+  EXPECT_EQ(refused.exit_code, 1);
+  EXPECT_THAT(refused.err, HasSubstr("--path"));
+  EXPECT_THAT(a.run({"pool", "locks"}).out, HasSubstr("draining"));
+  EXPECT_EQ(a.run({"lock", "detach", "--path=/dev/null", "vbd/1"}).exit_code, 0);
+  EXPECT_THAT(a.run({"pool", "locks"}).out, testing::Not(HasSubstr("web1")));
+}
+
 // A host whose connections to etcd can be paused, which delays the commits that are in flight.
 struct Racer {
   Racer(EtcdCluster& etcd, std::size_t index) {

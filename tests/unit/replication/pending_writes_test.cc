@@ -30,5 +30,13 @@ TEST(PendingWrites, OnlyAReadableCounterOfZeroEndsTheWait) {
   EXPECT_TRUE(flush_pending_writes(image, sysfs));
 }
 
+TEST(PendingWrites, AnImageThatCannotBeFlushedStaysPending) {
+  const support::TempDir dir;
+  const fs::path sysfs = fs::canonical(dir.path()), image = sysfs / "image";
+  fs::create_directories(sysfs / "block");
+  fs::create_symlink(image, image);
+  EXPECT_FALSE(flush_pending_writes(image, sysfs));
+}
+
 }  // namespace
 }  // namespace vxs::replication::pending_writes_test
