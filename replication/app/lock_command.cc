@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <csignal>
 #include <filesystem>
+#include <fstream>
 #include <future>
 #include <thread>
 
@@ -54,6 +55,12 @@ std::filesystem::path target_link(const Options& common, const std::string& disk
   return std::filesystem::path(common.locks.run_dir) / ("target-" + disk);
 }
 
+/// Returns the file that exists while the disk of a saved VM is draining. If that command is
+/// killed, the administrator who repeats it cannot tell that it needs --saved.
+std::filesystem::path saved_mark(const Options& common, const std::string& disk) {
+  return std::filesystem::path(common.locks.run_dir) / ("saving-" + disk);
+}
+
 /// Ignores errors, because the hotplug script passes the path to `lock detach` again.
 void record_target(const std::filesystem::path& link, const std::filesystem::path& target) {
   std::error_code ignored;
@@ -77,6 +84,7 @@ int attach_disk(HostLocks& locks, Etcd& etcd, const Options& common, const LockO
   // A failure may leave the lock taken too, if etcd's reply is lost.
   std::error_code ignored;
   record_target(target_link(common, *disk), std::filesystem::canonical(options.path, ignored));
+  if (state) std::filesystem::remove(saved_mark(common, *disk), ignored);
   if (!state) {
     Error error = with_outage_advice(state.error(), common.uses_own_etcd());
     if (error.kind == Error::Kind::kIo && error.code != EBUSY) {
@@ -100,17 +108,22 @@ int attach_disk(HostLocks& locks, Etcd& etcd, const Options& common, const LockO
 Result<void> await_writes(HostLocks& locks, const std::filesystem::path& link,
                           const LockOptions& options) {
   std::signal(SIGPIPE, SIG_IGN);  // the hotplug script may be killed first
-  if (!options.path.empty()) record_target(link, options.path);
   std::error_code ignored;
-  const std::filesystem::path path = options.path.empty()
-                                         ? std::filesystem::read_symlink(link, ignored)
-                                         : std::filesystem::path(options.path);
+  std::filesystem::path path = std::filesystem::read_symlink(link, ignored);
   if (path.empty()) {
-    return rejected("the disk's path is unknown, so writes may still be in flight",
-                    "repeat the command with --path");
+    if (!std::filesystem::exists(options.path, ignored)) {
+      return rejected("the disk's path is unknown, so writes may still be in flight",
+                      "repeat the command with --path and the disk's block device or file");
+    }
+    path = options.path;
+    record_target(link, path);
   }
   const auto drained = std::async(std::launch::async, [&] {
-    while (!flush_pending_writes(path) && locks.is_draining(options.attachment.device))
+    // --path does not replace the recorded path, because a wrong one would show no writes.
+    const bool has_other = !options.path.empty() && options.path != path &&
+                           std::filesystem::canonical(options.path, ignored) != path;
+    while (!(flush_pending_writes(path) && (!has_other || flush_pending_writes(options.path))) &&
+           locks.is_draining(options.attachment.device))
       std::this_thread::sleep_for(kDrainPoll);
   });
   if (drained.wait_for(kDrainNotice) == std::future_status::ready) return {};
@@ -124,14 +137,19 @@ Result<void> await_writes(HostLocks& locks, const std::filesystem::path& link,
 int detach_disk(HostLocks& locks, const Options& common, const LockOptions& options) {
   const auto disk = locks.begin_drain(options.attachment.device);
   if (!disk) return report_failure("cannot update the lock: ", disk.error());
-  if (*disk) {
-    const auto drained = await_writes(locks, target_link(common, **disk), options);
-    if (!drained) return report_failure("cannot release the lock: ", drained.error());
-  }
   Detachment detachment{.device = options.attachment.device,
                         .is_saved = options.is_saved,
                         .has_drained = disk->has_value()};
-  if (options.is_rebooting) detachment.keep = kRebootKeep;
+  if (*disk) {
+    const std::filesystem::path mark = saved_mark(common, **disk);
+    std::error_code ignored;
+    if (options.is_saved) std::ofstream(mark).close();
+    detachment.is_saved = options.is_saved || std::filesystem::exists(mark, ignored);
+    const auto drained = await_writes(locks, target_link(common, **disk), options);
+    if (!drained) return report_failure("cannot release the lock: ", drained.error());
+    std::filesystem::remove(mark, ignored);
+  }
+  if (options.is_rebooting && !detachment.is_saved) detachment.keep = kRebootKeep;
   const auto updated = locks.detach(detachment, std::min(options.timeout, kDetachTimeout));
   return updated ? kExitOk : report_failure("cannot update the lock yet: ", updated.error());
 }
@@ -271,9 +289,7 @@ Command lock_detach_command(const std::shared_ptr<LockOptions>& options) {
   command
       .add("DEVICE", device_parser(options->attachment.device), "Release the lock of this device")
       .required();
-  command
-      .add("--path", &options->path,
-           "Wait for the writes to this block device or file (default: the attached one)")
+  command.add("--path", &options->path, "Also wait for the writes to this block device or file")
       .takes("PATH");
   command.add("--reboot", &options->is_rebooting,
               "Keep the lock for a minute, for the VM's next domain");

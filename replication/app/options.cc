@@ -16,6 +16,8 @@ Result<void> apply_config_files(Options& options, const SettingSources& sources)
   const auto tolerate = [&](const Error& error) -> Result<void> {
     if (!sources.is_query) return tl::unexpected(error);
     fmt::print(stderr, "vxs pool: warning: ignoring invalid configuration: {}\n", error.text());
+    if (options.ignored_error.empty()) options.ignored_error = error.message;
+    if (options.ignored_error.empty()) options.ignored_error = error.message;
     options.etcd.endpoint_cache.clear();  // The remaining settings may name another cluster.
     return {};
   };

@@ -62,6 +62,7 @@ struct Options {
   vxs::config::ConfigFiles files;  ///< that file and its drop-ins
   HostLockOptions locks;
   vxs::config::PoolSettings pool;  ///< from those files and the command line
+  std::string ignored_error;       ///< the first error in those files, if a query has ignored it
   bool json = false;               ///< for the subcommands of `pool`
 
   /// Returns the configuration of this host's daemon. The socket path also applies to a stock

@@ -124,6 +124,18 @@ void print_status_json(const PoolSnapshot& snapshot, const client::PoolStatus& s
 int run_status(Context& context) {
   PoolSnapshot snapshot;
   client::PoolStatus status = check_until_settled(context, snapshot);
+  if (const std::string& error = context.options.ignored_error; !error.empty()) {
+    status.problems.insert(status.problems.begin(),
+                           {{"config-invalid", client::Severity::kCritical},
+                            "The configuration is invalid: " + protocol::escaped(error),
+                            "Correct or remove the key. Until then, this host cannot lock disks."});
+  }
+  if (const std::string& error = context.options.ignored_error; !error.empty()) {
+    status.problems.insert(status.problems.begin(),
+                           {{"config-invalid", client::Severity::kCritical},
+                            "The configuration is invalid: " + protocol::escaped(error),
+                            "Correct or remove the key. Until then, this host cannot lock disks."});
+  }
   for (client::PoolProblem& problem : status.problems) {
     problem.message = with_config(context.options.config, problem.message);
     problem.advice = with_config(context.options.config, problem.advice);

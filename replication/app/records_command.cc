@@ -2,6 +2,7 @@
 // their names and formats have one owner. Each action is idempotent, and prints lines of
 // tab-separated words.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>
@@ -80,10 +81,17 @@ Result<void> check_has_reported(Etcd& etcd, const PoolMachine& host) {
   const LockGeneration generation = check_generation(view.generation, view.observation, {});
   const std::set<std::string> awaited = generation.awaited(view.observation.members);
   if (!awaited.contains(host.name)) return {};
+  // A release must name all of them, so the others have to join first if they are alive.
+  const std::string join =
+      awaited.size() == 1
+          ? fmt::format("run 'vxs pool add {} {}' and let it join again", host.name, host.address)
+          : fmt::format(
+                "run 'vxs pool add NAME ADDRESS' and 'vxs pool join' for those of {} that "
+                "are alive",
+                fmt::join(awaited, ", "));
   return rejected(host.is_witness ? "it has yet to join the restored pool"
                                   : "its disk locks are unknown because it has yet to report them",
-                  fmt::format("run 'vxs pool add {} {}' and let it join again. {}", host.name,
-                              host.address, release_advice(awaited)));
+                  join + ". " + release_advice(awaited));
 }
 
 /// Fails if the host holds a lock, or if the holders of any lock are unknown.

@@ -179,6 +179,7 @@ TEST(DiskLock, LockStaysIfTheWritesInFlightCannotBeChecked) {
   const CompletedProcess refused = a.run({"lock", "detach", "vbd/1"});
   EXPECT_EQ(refused.exit_code, 1);
   EXPECT_THAT(refused.err, HasSubstr("--path"));
+  EXPECT_EQ(a.run({"lock", "detach", "--path=/dev/nul", "vbd/1"}).exit_code, 1);
   EXPECT_THAT(a.run({"pool", "locks"}).out, HasSubstr("draining"));
   EXPECT_EQ(a.run({"lock", "detach", "--path=/dev/null", "vbd/1"}).exit_code, 0);
   EXPECT_THAT(a.run({"pool", "locks"}).out, testing::Not(HasSubstr("web1")));

@@ -209,6 +209,22 @@ class Hotplug(unittest.TestCase):
         self.assertEqual(detach.wait(60), 0)
         self.expect()
 
+    def test_a_repeated_detach_keeps_the_path_and_the_saved_lock(self):
+        storage = self.enterContext(StalledStorage(self.dir))
+        self.use_disk(storage.device)
+        self.start(self.a, "xl create", 1)
+        storage.stall_a_write()
+        command = [self.a.dir / "vxenstored-replicate", "lock", "detach", "vbd/1/51712"]
+        killed = subprocess.Popen([*command, "--saved"])
+        self.expect_draining()
+        killed.kill()
+        mistyped = subprocess.Popen([*command, "--path", "/dev/null"], stderr=subprocess.PIPE, text=True)
+        self.assertIn("waiting until sysfs shows no writes", mistyped.stderr.readline())
+        storage.resume()
+        mistyped.communicate(timeout=60)
+        killed.wait(60)
+        self.expect("a saved")
+
     def test_only_a_successful_restore_ends_a_saved_lock(self):
         self.save("xl -vvv -f sav web1 image")
         self.assertIn("saved on a", self.b.add("xl create", 1))

@@ -119,6 +119,7 @@ class Settings(PoolTest):
         self.enterContext(Daemon(self.dir, "--config", self.config))
         self.drop_in.write_text("ha-store.ttl = 3")
         self.assertRegex(self.replicate("pool", "locks")[1], "(?s)ignoring invalid configuration.*cannot connect")
+        self.assertIn('"problem":"config-invalid"', self.replicate("pool", "status", "--json")[1])
         self.assertEqual(self.replicate("pool", "copies", "--enable")[0], 2)
 
     def test_an_option_replaces_an_invalid_setting(self):
