@@ -126,8 +126,9 @@ void run_query(const std::string& repository, Command (*describe)(),
   Output out(ColourMode::kNever, null.get());
   const Needs needs = invocation->command.needs();
   Source source(invocation->common, needs);
-  Context context{invocation->common, out, source};
-  (void)invocation->command.action(context);
+  Limits limits(invocation->common, out, needs.claim);
+  Context context{invocation->common, out, source, limits};
+  (void)run_command(invocation->command, context);
 }
 
 void run_queries(const std::string& path) {

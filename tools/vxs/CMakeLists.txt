@@ -6,10 +6,13 @@ vxs_library(vxs_ingest
     ingest/dump.cc
     ingest/ingest.cc
     ingest/input.cc
+    ingest/line_repair.cc
     ingest/log_event.cc
     ingest/log_time.cc
     ingest/logged_steps.cc
+    ingest/refusal_cause.cc
     ingest/replay.cc
+    ingest/rotated_name.cc
     ingest/trace_log.cc
     ingest/watch_table.cc
   LINK vxs_history vxs_transactions)
@@ -27,11 +30,12 @@ vxs_library(vxs_tool
     output/display.cc
     output/errors.cc
     output/json.cc
-    output/missing_json.cc
+    output/limit_json.cc
     output/output.cc
     output/pager.cc
     output/permission.cc
     conversion/conversion.cc
+    conversion/log_coverage.cc
     conversion/log_files.cc
     conversion/mapped_input.cc
     conversion/new_history.cc
@@ -42,9 +46,12 @@ vxs_library(vxs_tool
     context/history_command.cc
     context/history_copy.cc
     context/history_sync.cc
+    context/limits.cc
     context/live_store.cc
     context/location.cc
     context/missing.cc
+    context/moment.cc
+    context/open_history.cc
     context/past_node.cc
     context/since.cc
     context/source_options.cc

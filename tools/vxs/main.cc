@@ -52,24 +52,6 @@ Result<void> select_source(CommonOptions& common, const Needs& needs, Source& so
   return common.host.empty() ? Result<void>() : source.request_copy();
 }
 
-/// Every answer from a copy states its age, including "nothing matched".
-int run_command(const Command& command, Context& context) {
-  const auto& copy = context.source.copy();
-  if (copy && !context.json()) copy->print_note();
-  const int exit_code = command.action(context);
-  // The web UI shows this above each view. After a failure, it would become part of the error.
-  const std::string note = context.source.conversion_note();
-  if (context.source.is_subquery() && !note.empty() && exit_code == kExitOk)
-    print_error("note: " + note);
-  if (!copy || !context.json()) return exit_code;
-  if (exit_code == kExitOk || context.out.has_output()) {
-    context.out.write(copy->json_note());
-  } else {
-    copy->print_note();
-  }
-  return exit_code;
-}
-
 }  // namespace
 }  // namespace vxs::tools
 
@@ -88,7 +70,8 @@ int main(int argc, char** argv) {
     std::signal(SIGPIPE, SIG_IGN);  // Report a closed pipe as a failed write.
     const Needs needs = command.needs();
     Source source(common, needs);
-    Context context{common, out, source};
+    Limits limits(common, out, needs.claim);
+    Context context{common, out, source, limits};
     const auto accepted = select_source(common, needs, source);
     exit_code = accepted ? run_command(command, context) : report(context, accepted.error());
     // Omit the usage line for JSON consumers and for errors in the choice of the source.

@@ -28,6 +28,8 @@ constexpr auto kCaveatTexts = std::to_array<CaveatText>({
     {Caveat::kAssumedDom0, "assumed-dom0", "nodes without a full path were assumed to be in dom0"},
     {Caveat::kAssumedCommits, "assumed-commits",
      "transactions were assumed to have been committed"},
+    {Caveat::kDisordered, "disordered", "the lines are out of order, or the clock was set back"},
+    {Caveat::kSeveralHosts, "several-hosts", "the log has several hosts, and only one was read"},
 });
 
 }  // namespace
@@ -39,6 +41,7 @@ bool HistorySource::has(Caveat caveat) const noexcept {
 std::vector<std::string> HistorySource::describe_caveats() const {
   std::vector<std::string> descriptions;
   for (const CaveatText& text : kCaveatTexts) {
+    if (text.caveat == Caveat::kFiltered && is_mixed()) continue;
     if (has(text.caveat)) descriptions.emplace_back(text.description);
   }
   return descriptions;

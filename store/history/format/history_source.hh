@@ -25,6 +25,8 @@ enum class Caveat : std::uint8_t {
   kMerged,
   kAssumedDom0,
   kAssumedCommits,
+  kDisordered,    ///< Comes with kFiltered.
+  kSeveralHosts,  ///< Comes with kFiltered.
 };
 
 /// A log identifies a process only by its connection, so its command is this prefix and a number.
@@ -52,6 +54,15 @@ struct HistorySource {
   /// Returns true if the input may omit nodes or VMs.
   [[nodiscard]] bool is_excerpt() const noexcept {
     return is_partial || (has_times() && has(Caveat::kSkipped));
+  }
+  /// xenstore-ls ends a value with "..." if it cuts it, and oxenstored with "..".
+  [[nodiscard]] bool may_have_cut(std::string_view value) const noexcept {
+    return value.ends_with(kind == Kind::kDump ? "..." : "..") &&
+           (kind == Kind::kDump || kind == Kind::kAccessLog);
+  }
+  /// Returns true if the input does not show one host's changes in their order.
+  [[nodiscard]] bool is_mixed() const noexcept {
+    return has(Caveat::kDisordered) || has(Caveat::kSeveralHosts);
   }
   /// Returns a clause in lower case for each caveat.
   [[nodiscard]] std::vector<std::string> describe_caveats() const;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <utility>
 
 #include "store/base/result.hh"
 #include "store/history/format/message_parts.hh"
@@ -29,9 +30,10 @@ class Blamer {
     while (!stack.empty()) {
       const auto [path, node] = std::move(stack.back());
       stack.pop_back();
-      auto value = VXS_TRY(tree.value(node));
+      bool is_hidden = false;
+      auto value = VXS_TRY(tree.value(node, &is_hidden));
       auto meta = VXS_TRY(tree.meta(node));
-      pending_.emplace(path, PendingNode{nodes_.size()});
+      pending_.emplace(path, PendingNode{.index = nodes_.size(), .is_hidden = is_hidden});
       nodes_.push_back({path, std::move(value), std::move(meta.perms), {}, {}});
       auto children = VXS_TRY(tree.children_in_order(node));
       const std::string prefix = path == "/" ? path : path + "/";
@@ -60,7 +62,9 @@ class Blamer {
   struct PendingNode {
     std::size_t index = 0;
     bool needs_value = true, needs_perms = true;  // True while not yet attributed.
+    bool is_hidden = false;
   };
+  using PendingNodes = std::map<std::string, PendingNode, std::less<>>;
 
   /// Returns true if a commit with this key may have changed a pending node.
   [[nodiscard]] bool may_affect_pending(const CommitKey& key) const {
@@ -87,11 +91,28 @@ class Blamer {
     }
     const auto source = VXS_TRY(read_commit(repository_, head.id));
     const std::vector<HistoryCommit> records = expand_records(source);  // Newest first.
+    for (const HistoryCommit& record : records) {
+      for (const RequestTrailer& request : record.message.requests) {
+        if (request.op() == Op::kWrite) attribute_hidden(pending_.find(request.path), record);
+      }
+    }
+    if (head.gap || head.is_boundary) {  // Any hidden value may have been replaced.
+      for (auto node = pending_.begin(); node != pending_.end();) attribute_hidden(node++, source);
+    }
     return diff_trees(TreeView(repository_, parent.tree), TreeView(repository_, head.tree), path_,
                       [&](const NodeChange& change) {
                         attribute(change, records);
                         return !pending_.empty();
                       });
+  }
+
+  /// The trees do not show that one hidden value has replaced another, so any write counts.
+  void attribute_hidden(PendingNodes::iterator node, const HistoryCommit& commit) {
+    if (node == pending_.end() || !node->second.is_hidden ||
+        !std::exchange(node->second.needs_value, false))
+      return;
+    nodes_[node->second.index].value_change = commit;
+    if (!node->second.needs_perms) pending_.erase(node);
   }
 
   void attribute(const NodeChange& change, const std::vector<HistoryCommit>& records) {
@@ -142,7 +163,7 @@ class Blamer {
   const Repository& repository_;
   std::string path_;
   std::vector<BlamedNode> nodes_;
-  std::map<std::string, PendingNode, std::less<>> pending_;
+  PendingNodes pending_;
 };
 
 }  // namespace

@@ -22,8 +22,8 @@ struct BlamedNode {
 
 /// Blames the nodes at and below `path` as of `head`, which must be a commit on `main`. Parents
 /// precede their children, and siblings are in creation order. The result is empty if `path` does
-/// not exist. Walks back through the history until every node is attributed. A change that has
-/// expired is represented by the boundary after it; see HistoryCommit::is_boundary(). Errors: kIo.
+/// not exist. Walks back through the history until every node is attributed. A change that is
+/// missing is represented by the boundary or gap commit after it. Errors: kIo.
 [[nodiscard]] Result<std::vector<BlamedNode>> blame(const Repository& repository,
                                                     const ObjectId& head, const std::string& path);
 

@@ -9,6 +9,7 @@
 #include "store/history/format/clock.hh"
 #include "store/history/format/report_marks.hh"
 #include "store/history/git/repository_files.hh"
+#include "store/history/reader/limit.hh"
 #include "store/history/reader/revision.hh"
 #include "store/history/reader/timeline.hh"
 #include "store/state/seq_jump.hh"
@@ -135,6 +136,12 @@ std::string MissingRange::describe() const {
   if (!start_us) return fmt::format("older {}, up to {}", loss, end);
   return fmt::format("{} after #{} at {}, up to {}", loss, first_seq - 1,
                      format_local_time(*start_us), end);
+}
+
+std::string MissingRange::advice() const {
+  const Seq next = last_seq + (is_gap ? 1 : 0);
+  return start_us ? fmt::format("use a revision up to {}, or from {} on", first_seq - 1, next)
+                  : fmt::format("use {} or a later revision", next);
 }
 
 Result<std::vector<MissingRange>> find_removed(const Repository& repository, const ObjectId& newest,
@@ -270,9 +277,11 @@ Result<void> report_misdated_removals(const Repository& repository, const TimePo
         *range.start_us - next->time_us <= kBriefErrorUs &&
         std::max(next->time_us - found.time_us, range.end_us - *range.start_us) > kBriefErrorUs;
     const bool precedes_history = !range.start_us && is_set_back(range.end_us, position.time_us);
-    if (may_start_earlier || precedes_history ||
-        (boundary.seq <= found.seq && had_passed(boundary)))
+    if (precedes_history || (boundary.seq <= found.seq && had_passed(boundary))) {
       repository.report_gap(range);
+    } else if (may_start_earlier) {  // Nothing shows that the clock was wrong.
+      repository.report({Limit::Kind::kMissingChanges, range.describe(), "", range});
+    }
     if (may_start_earlier && position.candidates.size() == 1 &&
         hides_step_back(repository, range, position.time_us)) {
       const CommitHead before_hole = VXS_TRY(read_commit_head(repository, boundary.first_parent));

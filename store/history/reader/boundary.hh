@@ -37,6 +37,8 @@ struct MissingRange {
   [[nodiscard]] bool has_expired() const;
   /// Returns a sentence such as "older history has expired, up to #17 at TIME (REASON)".
   [[nodiscard]] std::string describe() const;
+  /// Names the nearest revisions that the history has.
+  [[nodiscard]] std::string advice() const;
 };
 
 /// Returns the removed ranges of the chain from `newest` that overlap the sequence numbers and

@@ -12,12 +12,15 @@
 
 #include "store/base/error_text.hh"
 #include "store/base/text.hh"
+#include "store/base/time_text.hh"
 #include "store/history/format/complete_part.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/format/layout_version.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/reader/early_history.hh"
+#include "store/history/reader/limit.hh"
+#include "store/history/reader/revision.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -170,9 +173,28 @@ Result<void> Repository::select_period(const std::string& name) {
 Result<const JoinedPeriods*> Repository::joined_periods() const {
   if (!joined_)
     joined_ = VXS_TRY(join_periods(periods_, selected_period_, shallow_, commit_reader()));
-  if (joined_->separate && period_reporter_)
-    std::exchange(period_reporter_, nullptr)(*joined_->separate);
+  if (const auto& period = joined_->separate;
+      period && limit_handler_ && !std::exchange(has_reported_period_, true)) {
+    report({Limit::Kind::kSearch,
+            fmt::format("this archive also has a separate history, which ends at {}; to query it, "
+                        "use '--branch {}'",
+                        format_local_time(period->end_time * kSecondUs), period->name)});
+  }
   return &*joined_;
+}
+
+void Repository::report_gap(const MissingRange& gap) const {
+  report({Limit::Kind::kMissingMoment, gap.describe(), gap.advice(), gap});
+}
+
+Result<void> Repository::report_ambiguity(const TimePosition& position) const {
+  constexpr const char* kHint = "give a sequence number instead of the time";
+  const std::string ambiguity = position.describe_ambiguity();
+  if (requires_exact_times_) return rejected("cannot select a revision: " + ambiguity, kHint);
+  report({Limit::Kind::kAmbiguousTime,
+          fmt::format("{}; using #{}", ambiguity, position.candidates.front().seq), kHint,
+          position});
+  return {};
 }
 
 Result<ObjectId> Repository::period_before(const ObjectId& commit) const {

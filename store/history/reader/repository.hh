@@ -29,6 +29,7 @@ struct CompletePart;
 namespace vxs::store::reader {
 
 class EarlyHistory;
+struct Limit;
 struct MissingRange;
 struct TimePosition;
 
@@ -54,30 +55,25 @@ class Repository {
   /// No daemon writes to a saved history, so relative times count from its end (parse_revision()).
   void mark_as_saved() noexcept { is_saved_ = true; }
   [[nodiscard]] bool is_saved() const noexcept { return is_saved_; }
-  /// Sets the function that report_end() calls, for a history that may lack later changes.
-  using EndReporter = void (*)(std::int64_t end_us);
-  void set_end_reporter(EndReporter reporter) noexcept { end_reporter_ = reporter; }
-  /// Reports, at most once, that a query extends beyond `end_us`, the end of the history.
-  void report_end(std::int64_t end_us) const {
-    if (const auto reporter = std::exchange(end_reporter_, nullptr)) reporter(end_us);
+  /// The history has every change up to this time, even if its newest commit is older. 0: unknown.
+  void set_complete_until(std::int64_t time_us) noexcept { complete_until_us_ = time_us; }
+  [[nodiscard]] std::int64_t complete_until_us() const noexcept { return complete_until_us_; }
+
+  /// Sets the function that receives the limits of a query (limit.hh), possibly more than once.
+  void set_limit_handler(std::function<void(const Limit&)> handler) {
+    limit_handler_ = std::move(handler);
   }
-  /// Sets the function that receives each ambiguous time (timeline.hh). Its error fails the lookup.
-  using AmbiguityHandler = std::function<Result<void>(const TimePosition&)>;
-  void set_ambiguity_handler(AmbiguityHandler handler) { ambiguity_handler_ = std::move(handler); }
-  [[nodiscard]] Result<void> report_ambiguity(const TimePosition& position) const {
-    return ambiguity_handler_ ? ambiguity_handler_(position) : Result<void>{};
+  void report(const Limit& limit) const {
+    if (limit_handler_) limit_handler_(limit);
   }
-  /// Sets the function that receives the gap (boundary.hh) in which a requested time lies.
-  using GapReporter = std::function<void(const MissingRange&)>;
-  void set_gap_reporter(GapReporter reporter) { gap_reporter_ = std::move(reporter); }
-  void report_gap(const MissingRange& gap) const {
-    if (gap_reporter_) gap_reporter_(gap);
-  }
+  /// Reports the missing range (boundary.hh) in which a requested time may lie.
+  void report_gap(const MissingRange& gap) const;
+  /// Reports an ambiguous time (timeline.hh), or fails with kRejected after require_exact_times().
+  [[nodiscard]] Result<void> report_ambiguity(const TimePosition& position) const;
+  void require_exact_times() noexcept { requires_exact_times_ = true; }
+
   /// Selects the chain of an archive that includes the period `name`. Errors: kNotFound.
   [[nodiscard]] Result<void> select_period(const std::string& name);
-  /// Sets the function that receives a separate period (periods.hh), if a query depends on it.
-  using PeriodReporter = std::function<void(const Period&)>;
-  void set_period_reporter(PeriodReporter reporter) { period_reporter_ = std::move(reporter); }
   /// Returns true if this is an archive that has continued on another branch.
   [[nodiscard]] bool has_periods() const noexcept { return !periods_[kMainBranch].empty(); }
   /// Returns the end of the period that precedes `commit`, or the null ID. The first call may read
@@ -135,11 +131,10 @@ class Repository {
 
   std::string path_;
   Index index_ = Index::kIgnored;
-  bool is_saved_ = false;
-  mutable EndReporter end_reporter_ = nullptr;
-  AmbiguityHandler ambiguity_handler_;
-  GapReporter gap_reporter_;
-  mutable PeriodReporter period_reporter_;
+  bool is_saved_ = false, requires_exact_times_ = false;
+  mutable bool has_reported_period_ = false;
+  std::int64_t complete_until_us_ = 0;
+  std::function<void(const Limit&)> limit_handler_;
   std::string selected_period_;
   mutable Periods periods_;
   mutable std::optional<JoinedPeriods> joined_;

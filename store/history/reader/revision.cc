@@ -14,7 +14,9 @@
 namespace vxs::store::reader {
 namespace {
 
-constexpr std::size_t kCommitDigits = 40;
+constexpr std::size_t kCommitDigits = 40, kDateDigits = 8;
+constexpr int kUnixYear = 70;  // as in std::tm
+constexpr std::time_t kDaySeconds = 86'400;
 constexpr std::string_view kDigits = "0123456789";
 
 bool consume_suffix(std::string_view& text, std::string_view suffix) {
@@ -76,14 +78,18 @@ std::optional<std::int64_t> parse_local_zone(std::string_view text, const std::t
   return std::nullopt;
 }
 
-/// Parses an absolute time without fractional seconds into seconds since 1970.
-std::optional<std::int64_t> parse_time(std::string_view input, std::time_t now) {
+/// Parses an absolute time without fractional seconds into seconds since 1970. Sets `lacks_day` if
+/// the text has only a time of day.
+std::optional<std::int64_t> parse_time(std::string_view input, std::time_t now, bool& lacks_day) {
   if (consume_prefix(input, "@")) return parse_integer<std::uint32_t>(input);
   const bool is_utc = consume_suffix(input, " UTC") || consume_suffix(input, " utc") ||
                       consume_suffix(input, "z") || consume_suffix(input, "Z");
   const bool is_yesterday = consume_prefix(input, "yesterday");
   const bool names_day = is_yesterday || consume_prefix(input, "today");
   std::string text(names_day && input.empty() ? "00:00" : input);
+  // The stock daemons and xapi log a date without dashes.
+  if (text.find_first_not_of(kDigits) == kDateDigits && text.find(':') != std::string::npos)
+    text.insert(6, "-").insert(4, "-");
   if (text.size() > 10 && text[4] == '-' && (text[10] == 'T' || text[10] == 't')) text[10] = ' ';
   // The last three formats are the ones that systemctl, git log and journalctl print.
   for (const char* const format :
@@ -94,8 +100,13 @@ std::optional<std::int64_t> parse_time(std::string_view input, std::time_t now) 
     (is_utc ? gmtime_r : localtime_r)(&now, &fields);
     fields.tm_hour = fields.tm_min = fields.tm_sec = 0;
     const char* const end = strptime(text.c_str(), format, &fields);
-    if (end == nullptr) continue;
+    // Otherwise "26-12-31" would be in the year 26.
+    if (end == nullptr || fields.tm_year < kUnixYear) continue;
     if (is_yesterday) --fields.tm_mday;
+    // A syslog omits the year. Allow for the time zone of its host.
+    if (std::tm date = fields; format[1] == 'b' && timegm(&date) > now + 2 * kDaySeconds)
+      --fields.tm_year;
+    lacks_day = format[1] == 'H' && !names_day;
     auto utc_offset = parse_zone(end);
     if (!utc_offset) utc_offset = parse_local_zone(end, fields);
     if (*end != '\0' && (is_utc || !utc_offset)) continue;
@@ -126,9 +137,10 @@ std::optional<Revision> parse_time_or_age(std::string_view text, std::time_t now
     revision.to_us = revision.from_us + kSecondUs - 1;
     return revision;
   }
+  if (consume_prefix(text, "[") && !consume_suffix(text, "]")) return std::nullopt;
   std::string timestamp(text);
   const auto fraction = take_fraction(timestamp);
-  const auto time = parse_time(timestamp, now);
+  const auto time = parse_time(timestamp, now, revision.lacks_day);
   if (!fraction || !time) return std::nullopt;
   revision.from_us = *time * kSecondUs + fraction->value_us;
   revision.to_us = revision.from_us + fraction->precision_us - 1;
@@ -151,6 +163,10 @@ std::string format_time(const std::tm& fields, const char* format, std::int64_t 
 
 Result<Revision> parse_simple_revision(std::string_view text, std::time_t now) {
   if (is_head(text)) return Revision{};
+  if (text.size() == 4 && text.starts_with('0') && parse_integer<unsigned>(text)) {
+    return invalid(fmt::format("invalid revision '{}': a number has no leading zero", text),
+                   fmt::format("write a time as {}:{}", text.substr(0, 2), text.substr(2)));
+  }
   std::string_view number = text.substr(text.starts_with('#') ? 1 : 0);
   if (number.ends_with('?')) number.remove_suffix(1);  // `vxs watches` marks inexact revisions.
   if (const auto seq = parse_integer<Seq>(number); seq && text.size() < kCommitDigits) {
@@ -177,6 +193,23 @@ Result<Revision> parse_simple_revision(std::string_view text, std::time_t now) {
       "invalid revision '{}': expected a sequence number (83), commit ID, HEAD, pin, age (1h, "
       "'2 days ago') or time (07:24, yesterday, 2026-11-22T07:24:05Z, @1700000000)",
       text));
+}
+
+std::optional<std::string> time_resembled_by(std::string_view number) {
+  constexpr std::size_t kUnixTimeDigits = 10, kDateAndTimeDigits = 14;
+  if (number.find_first_not_of(kDigits) != std::string_view::npos) return std::nullopt;
+  std::string time(number);
+  if (number.size() == kUnixTimeDigits && number.starts_with('1')) return '@' + time;
+  if (!number.starts_with("20")) return std::nullopt;
+  if (number.size() == kDateAndTimeDigits) {
+    time.insert(12, ":").insert(10, ":").insert(8, "T");
+  } else if (number.size() == kDateAndTimeDigits - 2) {
+    time.insert(10, ":").insert(8, "T");
+  } else if (number.size() != kDateDigits) {
+    return std::nullopt;
+  }
+  time.insert(6, "-").insert(4, "-");
+  return parse_time_or_age(time, 0) ? std::optional(time) : std::nullopt;
 }
 
 std::optional<RevisionRange> split_range(std::string_view text) {

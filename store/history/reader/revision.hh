@@ -20,7 +20,8 @@ struct Revision {
   /// second and "07:24:05.324" a whole millisecond, so a timestamp copied from `vxs log` matches
   /// the change that it was printed for.
   std::int64_t from_us = 0, to_us = 0;
-  std::string commit;  ///< Set for kCommit: 7 to 40 lower-case hexadecimal digits.
+  std::string commit;      ///< Set for kCommit: 7 to 40 lower-case hexadecimal digits.
+  bool lacks_day = false;  ///< For kTime: the text has only a time of day.
 };
 
 /// Parses the revisions that need no repository; parse_revision() adds the others.
@@ -33,11 +34,14 @@ struct Revision {
 ///   2026-11-22T07:24[:05] a space may replace the T
 ///   07:24[:05]            today, or yesterday in "yesterday 07:24"
 ///   HEAD@{TIME}           the same as TIME
-/// The default date formats of systemctl, journalctl and git log are accepted too. Seconds may have
-/// a fraction (07:24:05.324). Times are local unless followed by Z, " UTC" or an offset (+01:00).
+/// The timestamps of systemctl, journalctl, git log and the stock daemons are accepted too. Seconds
+/// may have a fraction (07:24:05.324). Times are local unless followed by Z, " UTC" or an offset.
 /// Errors: kInvalid, with the accepted forms in the message.
 [[nodiscard]] Result<Revision> parse_simple_revision(std::string_view text,
                                                      std::time_t now = std::time(nullptr));
+
+/// Returns the valid form of a time that was typed as a number: "2026-12-30" for "20261230".
+[[nodiscard]] std::optional<std::string> time_resembled_by(std::string_view number);
 
 /// The two ends of "A..B". An omitted end is empty.
 struct RevisionRange {

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ctime>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,7 @@
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
+#include "store/history/reader/limit.hh"
 #include "store/history/reader/timeline.hh"
 
 namespace vxs::store::reader {
@@ -36,9 +38,8 @@ Seq read_last_seq(const Repository& repository, const ObjectId& head) {
 }
 
 /// Fails if `seq` is beyond the end of the history.
-Result<void> check_recorded(const Repository& repository, const ObjectId& head, Seq seq) {
-  const auto newest = VXS_TRY(read_commit_head(repository, head));
-  const Seq last = std::max(newest.seq, read_last_seq(repository, head));
+Result<void> check_recorded(const Repository& repository, Seq seq) {
+  const Seq last = VXS_TRY(last_recorded_seq(repository));
   if (seq <= last) return {};
   return not_found(fmt::format("cannot find #{}: the history ends at #{}", seq, last));
 }
@@ -71,7 +72,7 @@ Result<ObjectId> find_state(const Repository& repository, const ObjectId& newest
       });
   if (!done) return tl::make_unexpected(done.error());
   if (after_gap && !found.is_null()) {
-    return not_found(
+    return missing_moment(
         fmt::format("cannot read the tree at #{}: the history has a gap from #{} to #{}", seq,
                     after_gap->gap->first, after_gap->gap->last),
         fmt::format("run 'vxs show {}' for the reason", after_gap->seq));
@@ -84,7 +85,8 @@ Result<void> check_retained(const Repository& repository, const ObjectId& newest
                             const ChainQuery& query, std::string_view name) {
   const auto ranges = VXS_TRY(find_removed(repository, newest, query));
   if (ranges.empty()) return {};
-  return not_found(fmt::format("cannot find {}: {}", name, ranges.front().describe()));
+  return missing_moment(fmt::format("cannot find {}: {}", name, ranges.front().describe()),
+                        ranges.front().advice());
 }
 
 Result<void> report_gaps(const Repository& repository, const ObjectId& head,
@@ -109,6 +111,61 @@ std::int64_t last_failure_us(const Repository& repository) {
   return commit ? commit->time_us : 0;
 }
 
+/// Parses a time again, now that the end of the history is known.
+Result<Revision> place_time(const Repository& repository, const HistoryCommit& head,
+                            std::string_view text) {
+  if (!head.source().has_times())
+    return missing_moment(fmt::format("cannot use the time '{}': the source has no past", text));
+  const CommitHead newest = VXS_TRY(read_commit_head(repository, head.id));
+  const std::int64_t head_us = time_reached(repository, newest).value_or(newest.time_us);
+  // A saved history ends in the past, so "1h" and "07:24" are relative to its end.
+  const bool is_saved = head.source().is_ingested() || repository.is_saved();
+  const std::time_t now = is_saved ? head_us / kSecondUs : std::time(nullptr);
+  Revision revision = VXS_TRY(parse_simple_revision(text, now));
+  // A clock that was ahead has left commits with later dates than that of the head.
+  if (revision.from_us <= head_us || revision.from_us / kSecondUs < newest.latest_time)
+    return revision;
+  const std::int64_t end_us =
+      std::max({head_us, last_failure_us(repository), repository.complete_until_us()});
+  if (revision.from_us <= end_us) return revision;
+  constexpr std::time_t kHalfDaySeconds = 43'200;
+  if (revision.lacks_day && revision.from_us / kSecondUs > now + kHalfDaySeconds) {
+    return invalid(
+        fmt::format("invalid time '{}': {} is {}", text, format_local_time(revision.from_us),
+                    is_saved ? "after the end of the history" : "in the future"),
+        fmt::format("write 'yesterday {}', or add the date", text));
+  }
+  if (revision.from_us / kSecondUs > std::time(nullptr) && !is_saved) {
+    repository.report(
+        {Limit::Kind::kFuture, format_local_time(revision.from_us) + " is in the future",
+         revision.lacks_day ? "add the date, or 'yesterday'" : "use an earlier time, or 'now'"});
+  } else {
+    repository.report(
+        {Limit::Kind::kAfterEnd,
+         fmt::format("the history ends at {}, the last recorded moment; later changes are unknown",
+                     format_local_time(end_us)),
+         fmt::format("use revision {} for the last recorded state", newest.seq)});
+  }
+  return revision;
+}
+
+/// Refuses a number such as 20261230, unless the history has reached it without skipping it.
+Result<void> check_is_not_time(const Repository& repository, std::string_view text, Seq seq) {
+  const auto time = time_resembled_by(text);
+  const auto head = time ? repository.main_head() : Result<ObjectId>();
+  if (!time || !head) return {};
+  const std::string hint = fmt::format("write a time as {}", *time);
+  if (seq > VXS_TRY(last_recorded_seq(repository)) ||
+      !VXS_TRY(find_missing(repository, *head, {.after_seq = seq - 1, .up_to_seq = seq})).empty()) {
+    return invalid(fmt::format("invalid revision '{}': expected a time, or a sequence number that "
+                               "the history has",
+                               text),
+                   hint);
+  }
+  repository.report({Limit::Kind::kSource, fmt::format("using revision #{}; {}", seq, hint)});
+  return {};
+}
+
 /// Parses a revision without ancestry suffixes.
 Result<Revision> parse_base_revision(const Repository& repository, std::string_view text) {
   // vxs abbreviates commit IDs to this length. About one in 110 abbreviated IDs consists only of
@@ -116,23 +173,9 @@ Result<Revision> parse_base_revision(const Repository& repository, std::string_v
   constexpr std::size_t kPrintedIdDigits = 10;
   auto revision = parse_simple_revision(text);
   if (revision && revision->kind == Revision::Kind::kTime) {
-    // A saved history ends in the past, so "1h" and "07:24" are relative to its end.
     const auto head = repository.main_head().and_then(
         [&](const ObjectId& id) { return read_commit(repository, id); });
-    if (head && !head->source().has_times())
-      return not_found(fmt::format("cannot use the time '{}': the source has no past", text));
-    std::int64_t head_us = 0;
-    if (head) {
-      const CommitHead newest = VXS_TRY(read_commit_head(repository, head->id));
-      head_us = time_reached(repository, newest).value_or(newest.time_us);
-    }
-    if (head && (head->source().is_ingested() || repository.is_saved())) {
-      revision = parse_simple_revision(text, head_us / kSecondUs);
-    }
-    if (head && revision && revision->from_us > head_us) {
-      const std::int64_t end_us = std::max(head_us, last_failure_us(repository));
-      if (revision->from_us > end_us) repository.report_end(end_us);
-    }
+    return head ? place_time(repository, *head, text) : revision;
   }
   if (!revision && is_pin_name(text)) {
     const auto pin = repository.ref(pin_ref(text));
@@ -143,6 +186,8 @@ Result<Revision> parse_base_revision(const Repository& repository, std::string_v
     auto id = repository.expand(std::string(text));
     if (id && repository.object(*id, GIT_OBJECT_COMMIT)) return revision_of_commit(*id);
   }
+  if (revision && revision->kind == Revision::Kind::kSeq)
+    VXS_TRY(check_is_not_time(repository, text, revision->seq));
   return revision;
 }
 
@@ -185,7 +230,7 @@ Result<ObjectId> resolve_revision(const Repository& repository, const Revision& 
   auto head = repository.main_head();
   if (!head || revision.kind == Revision::Kind::kHead) return head;
   if (revision.kind == Revision::Kind::kSeq) {
-    VXS_TRY(check_recorded(repository, *head, revision.seq));
+    VXS_TRY(check_recorded(repository, revision.seq));
   }
   const bool is_time = revision.kind == Revision::Kind::kTime;
   TimePosition position;
@@ -212,10 +257,16 @@ Result<ObjectId> resolve_revision(const Repository& repository, const Revision& 
   if (is_time) VXS_TRY(report_gaps(repository, *head, inside));
   if (!found || !found->is_null()) return found;
   const auto oldest = VXS_TRY(find_oldest(repository, *head));
-  return not_found(
+  return missing_moment(
       fmt::format("cannot find {}: revision is older than the history, which starts with #{} at {}",
                   name, oldest.seq, format_local_time(oldest.time_us)),
       fmt::format("use {} or a later revision", oldest.seq));
+}
+
+Result<Seq> last_recorded_seq(const Repository& repository) {
+  const ObjectId head = VXS_TRY(repository.main_head());
+  const auto newest = VXS_TRY(read_commit_head(repository, head));
+  return std::max(newest.seq, read_last_seq(repository, head));
 }
 
 Result<CommitHead> oldest_commit(const Repository& repository) {
@@ -239,8 +290,9 @@ Result<Revision> parse_revision(const Repository& repository, std::string_view t
   for (const auto& [parent, count] : *steps) {
     for (std::uint32_t i = 0; commit && i < count; ++i) {
       if (commit->is_boundary) {
-        return not_found(fmt::format("cannot resolve '{}': the history before #{} is missing", text,
-                                     commit->seq));
+        return missing_moment(fmt::format("cannot resolve '{}': the history before #{} is missing",
+                                          text, commit->seq),
+                              fmt::format("use {} or a later revision", commit->seq));
       }
       const ObjectId next = parent == 1 ? commit->first_parent : commit->second_parent;
       if (parent > 2 || next.is_null()) {
@@ -294,8 +346,11 @@ Result<ObjectId> find_seq(const Repository& repository, Seq seq) {
     for (const ObjectId& branch : {*head, failed}) {
       VXS_TRY(check_retained(repository, branch, exactly, fmt::format("#{}", seq)));
     }
-    VXS_TRY(check_recorded(repository, *head, seq));
-    VXS_TRY(report_gaps(repository, *head, exactly));
+    VXS_TRY(check_recorded(repository, seq));
+    if (const auto gaps = VXS_TRY(find_missing(repository, *head, exactly)); !gaps.empty()) {
+      return missing_moment(fmt::format("cannot find #{}: {}", seq, gaps.front().describe()),
+                            gaps.front().advice());
+    }
     return not_found(fmt::format(
         "cannot find a commit for #{}: it did not change any node, or was not recorded", seq));
   }

@@ -18,17 +18,21 @@ namespace vxs::store::reader {
 /// - For a time, the most likely candidate of locate_time().
 /// - For a commit ID, that commit.
 ///
-/// Errors: kNotFound (before the first commit, after the last, expired, in a gap, or unknown),
-/// kInvalid (ambiguous ID), kIo.
+/// Errors: missing_moment() (before the first commit, expired, or a number in a gap), kNotFound
+/// (after the last commit, or unknown), kInvalid (ambiguous ID), kIo.
 [[nodiscard]] Result<ObjectId> resolve_revision(const Repository& repository,
                                                 const Revision& revision);
 
 /// Parses any revision: the forms of parse_simple_revision() or the name of a pin, followed by any
 /// number of Git's ancestry suffixes (^, ^N, ~, ~N). Pins and ancestors are returned as commit IDs.
-/// Calls Repository::report_end() for a time after the newest commit. In a saved or ingested
-/// log, ages and times without a date are relative to that commit.
-/// Errors: kInvalid (invalid syntax or unknown pin), kNotFound (no such ancestor), kIo.
+/// Reports a limit for a time after the end of the history. In a saved or ingested history, ages
+/// and times without a date are relative to that end. Errors: kInvalid (invalid syntax, an unknown
+/// pin or a mistyped time), kNotFound (no such ancestor), kIo.
 [[nodiscard]] Result<Revision> parse_revision(const Repository& repository, std::string_view text);
+
+/// Returns the sequence number of the last record that the history has processed. Errors: kNotFound
+/// (no commits yet), kIo.
+[[nodiscard]] Result<Seq> last_recorded_seq(const Repository& repository);
 
 /// Returns the commit for exactly the record `seq`, either on `main` or, for a failed transaction,
 /// off `failed`. For a merged transaction this is the merge commit. For a squashed or

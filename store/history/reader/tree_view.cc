@@ -13,6 +13,7 @@
 #include "store/history/format/layout_version.hh"
 #include "store/history/format/placeholders.hh"
 #include "store/history/format/redaction.hh"
+#include "store/history/reader/commit.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -139,6 +140,8 @@ Result<std::string> TreeView::value(const HistoryNode& node, bool* is_omitted) c
       return is_incomplete_value(text) || text.starts_with(kLayout1Omitted);
     };
     *is_omitted = !value || (escaped && repository_->blob(blob).map(is_missing).value_or(true));
+    if (!*is_omitted && value->ends_with(".."))
+      *is_omitted = history_source(*repository_).value_or(HistorySource()).may_have_cut(*value);
   }
   return value;
 }

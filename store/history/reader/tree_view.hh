@@ -39,7 +39,7 @@ class TreeView {
 
   /// Returns the node's value, which may contain arbitrary bytes and is empty for special nodes.
   /// Sets `*is_omitted` if the history lacks the real value and holds at most a placeholder
-  /// (docs/reference/git-format.md, "The tree").
+  /// (docs/reference/git-format.md, "The tree"), or the beginning of a value that its source cut.
   [[nodiscard]] Result<std::string> value(const HistoryNode& node,
                                           bool* is_omitted = nullptr) const;
   /// Returns the node's metadata. Errors: kIo if `.meta` is missing or malformed.

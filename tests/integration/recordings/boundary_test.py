@@ -8,7 +8,7 @@ import unittest
 
 from long_run import quick_or_full
 from programs import RECORDINGS, import_recording, json_lines, run, run_vxs
-from why_test import read_marks, revision
+from why_test import read_marks, record_silence, revision
 
 STRIDE = int(os.environ.get("VXS_STRIDE", quick_or_full(50, 10)))
 # The evidence for these marks leaves no trace in the tree: earlier crashes, a request that was
@@ -100,6 +100,7 @@ class BoundaryTest(unittest.TestCase):
     def test_no_verdict_is_wrong(self):
         for path in sorted(RECORDINGS.glob("vxenstored/*.marks")):
             commits = self.load(path.stem)
+            record_silence(self.repository, max(time for _, time in read_marks(path).values()))
             shallow = self.repository / "shallow"
             for number, (label, (vm, time)) in enumerate(read_marks(path).items()):
                 shallow.unlink(missing_ok=True)

@@ -71,9 +71,9 @@ def diagnose(text, *options):
 
         if vxs("ingest", "--output", "history.git", "-", statuses=(0, 1, 2), data=text)[0] != 0:
             return None, {}
-        vms = [] if options else vxs("--repository", "history.git", "vms", statuses=(0, 1))[1]
+        vms = [] if options else vxs("--repository", "history.git", "vms", statuses=(0, 1, 5))[1]
         status, problems = vxs("--repository", "history.git", "why", *options, statuses=(0, 1, 4, 5))
-        return status, {vm["domid"]: vm for vm in vms[::-1] + problems}
+        return status, {vm["domid"]: vm for vm in vms[::-1] + problems if "domid" in vm}
 
 
 def read_lines(path):

@@ -2,13 +2,14 @@
 """Checks `vxs why` against recordings of a real Xen host. See README.md. Requires VXS_BUILD_DIR."""
 
 import csv
+import datetime
 import json
 import pathlib
 import re
 import tempfile
 import unittest
 
-from programs import RECORDINGS, SOURCE, import_recording, json_lines, run_vxs
+from programs import ENVIRONMENT, RECORDINGS, SOURCE, import_recording, json_lines, run, run_vxs
 
 try:
     import jsonschema
@@ -41,6 +42,22 @@ VALIDATOR = jsonschema and jsonschema.Draft202012Validator({"$defs": DEFINITIONS
 
 def revision(time_us):
     return f"@{time_us // SECOND}.{time_us % SECOND:06}"
+
+
+def record_silence(repository, until_us):
+    """A saved history ends at its last change, but the marks show that the host was quiet for longer."""
+    def git(*arguments):
+        return run("git", "-C", repository, "-c", "user.name=dom0", "-c", "user.email=dom0@xenhost", *arguments,
+                   env=ENVIRONMENT | {f"GIT_{who}_DATE": f"@{seconds} +0000" for who in ("AUTHOR", "COMMITTER")}).stdout
+
+    seconds = until_us // SECOND + 1
+    if int(git("log", "-1", "--format=%ct")) >= seconds:
+        return
+    seq = max(map(int, re.findall(r"(?m)^(?:After-)?Seq: (\d+)$", git("log", "--all", "--format=%B")))) + 1
+    time = datetime.datetime.fromtimestamp(seconds, datetime.UTC).strftime("%Y-%m-%dT%H:%M:%S.000000Z")
+    boot = git("log", "-1", "--format=%(trailers:key=Boot)")
+    message = f"dom0: mkdir /tool\n\nSeq: {seq}\nTime: {time}\nDomain: 0\nRequest: mkdir /tool\n{boot}"
+    git("update-ref", "HEAD", git("commit-tree", "HEAD^{tree}", "-p", "HEAD", "-m", message).strip())
 
 
 def mismatches(label, diagnosis):
@@ -114,7 +131,9 @@ class RecordingsTest(unittest.TestCase):
         self.assertTrue(paths)
         for path in paths:
             self.load(path)
-            for label, mark in read_marks(path.with_name(path.name.split(".")[0] + ".marks")).items():
+            marks = read_marks(path.with_name(path.name.split(".")[0] + ".marks"))
+            record_silence(self.repository, max(time for _, time in marks.values()))
+            for label, mark in marks.items():
                 yield str(path.relative_to(RECORDINGS)), label, *mark
 
     def test_every_mark_is_recorded_and_every_failure_has_a_cause(self):

@@ -8,6 +8,7 @@
 
 #include "store/base/cli11/syntax.hh"
 #include "tools/vxs/context/context.hh"
+#include "tools/vxs/context/exit_code.hh"
 
 namespace vxs::tools {
 
@@ -46,6 +47,23 @@ struct Command : cli11::Syntax {
   /// If not null, receives the arguments that vxs does not recognise, for another program.
   std::vector<std::string>* forwarded_arguments = nullptr;
 };
+
+/// Runs the action, and returns the exit status that the limits of its answer allow.
+[[nodiscard]] inline int run_command(const Command& command, Context& context) {
+  // Every answer from a copy states its age, including "nothing matched".
+  const auto& copy = context.source.copy();
+  if (copy && !context.json()) copy->print_note();
+  const int exit_code = command.action(context);
+  // The web UI shows this above each view. After a failure, it would become part of the error.
+  const std::string note = context.source.conversion_note();
+  if (context.source.is_subquery() && !note.empty() && exit_code == kExitOk)
+    context.limits.add({Limit::Kind::kSource, note});
+  if (copy && context.json()) {
+    context.limits.add_object(copy->json_note());
+    if (exit_code != kExitOk && !context.out.has_output()) copy->print_note();
+  }
+  return context.limits.finish(exit_code);
+}
 
 /// A section of the command list in `vxs help`.
 struct CommandGroup {

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 #include <cstdlib>
 #include <ctime>
@@ -11,6 +12,7 @@
 
 #include "store/base/cli11/cli11.hh"
 #include "store/base/cli11/help.hh"
+#include "store/base/text.hh"
 #include "store/base/version.hh"
 #include "tools/vxs/cli/help_style.hh"
 #include "tools/vxs/context/exit_code.hh"
@@ -140,6 +142,43 @@ std::optional<std::string> find_unknown_command(const CLI::App& app,
   return std::nullopt;
 }
 
+/// Returns true for the second word of "27 Dec" or "1:00 PM".
+bool is_time_word(std::string_view word) {
+  std::tm ignored{};
+  const std::string text(word);
+  return std::ranges::any_of(std::array{"%b", "%p"}, [&](const char* format) {
+    const char* const end = ::strptime(text.c_str(), format, &ignored);
+    return end != nullptr && *end == '\0';
+  });
+}
+
+/// Returns the error for a time that the shell has split, as in `--since 2026-12-31 07:22`. Its
+/// first word alone would select another period.
+std::optional<std::string> find_unquoted_time(const std::vector<const char*>& args) {
+  constexpr std::size_t kMaxWords = 6;
+  for (std::size_t i = 1; i + 1 < args.size() && std::string_view(args[i]) != "--"; ++i) {
+    std::string_view value = args[i];
+    const std::string_view option = consume_until(value, '=');
+    if (option != "--since" && option != "--until" && option != "--at") continue;
+    std::string text(value.empty() ? args[++i] : value), time, foreign;
+    for (std::size_t next = i + 1; next < std::min(args.size(), i + kMaxWords); ++next) {
+      // An option such as -5 or -1000 is not a time zone.
+      const std::string_view word = args[next];
+      if (word.starts_with('-') && !word.starts_with("-0")) break;
+      text.append(" ").append(word);
+      if (reader::parse_simple_revision(text)) time = text;
+      if (text.find_first_not_of("0123456789:") + word.size() + 1 == text.size() &&
+          is_time_word(word))
+        foreign = text;
+    }
+    if (!time.empty())
+      return fmt::format("a time of several words needs quotes: {} '{}'", option, time);
+    if (!foreign.empty())
+      return fmt::format("invalid time '{}': write it as '2026-12-27 13:00', in quotes", foreign);
+  }
+  return std::nullopt;
+}
+
 int print_usage_error(const CLI::App& command, const std::string& message) {
   std::cerr << "vxs: " << printable(message) << '\n'
             << cli11::format_short_usage(command, kHelpStyle);
@@ -196,7 +235,7 @@ std::optional<Invocation> parse_command_line(const std::vector<CommandGroup>& gr
       "  2  Invalid command line or configuration\n"
       "  3  The daemon, journal or history cannot be accessed\n"
       "  4  (why) An operation is still in progress\n"
-      "  5  (why) The answer is unknown");
+      "  5  The answer is unknown, because the source lacks the moment or value");
   exit_code = kExitOk;
   if (argc <= 1) {
     std::cout << cli11::format_overview(app, kHelpStyle);
@@ -205,6 +244,11 @@ std::optional<Invocation> parse_command_line(const std::vector<CommandGroup>& gr
   const std::vector<const char*> args = expand_bare_colour(app, argc, argv);
   if (const auto name = find_unknown_command(app, args)) {
     exit_code = print_usage_error(app, cli11::describe_unknown_command(app, *name, kHelpStyle));
+    return std::nullopt;
+  }
+  if (const auto error = find_unquoted_time(args)) {
+    print_error(*error);
+    exit_code = kExitUsage;
     return std::nullopt;
   }
   try {

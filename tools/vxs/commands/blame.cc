@@ -24,6 +24,11 @@ struct BlameOptions {
   std::string path, revision;
 };
 
+/// Such a commit has the result of changes that the history lacks, and does not name their authors.
+bool hides_change(const reader::HistoryCommit& commit) {
+  return commit.is_boundary() || commit.message.gap.has_value();
+}
+
 /// A pipe gets full paths and times. A terminal gets a heading with the subtree and the date of its
 /// last change, and lines that are relative to both.
 class BlameLines {
@@ -44,7 +49,7 @@ class BlameLines {
 
   void write(const reader::HistoryCommit& commit, std::string_view path, const std::string& text) {
     if (out_.is_terminal()) return write_short(commit, path, text);
-    if (commit.is_boundary()) {
+    if (hides_change(commit)) {
       out_.write(Colour::kDim, fmt::format("{:>8}  {:<26}  {:<14}", "-", "-", "(missing)"));
     } else {
       out_.write(Colour::kYellow, fmt::format("{:>8}", commit.seq()));
@@ -56,14 +61,14 @@ class BlameLines {
 
  private:
   static std::string date_of(const reader::HistoryCommit& commit) {
-    if (commit.is_boundary() || !commit.source().has_times()) return {};
+    if (hides_change(commit) || !commit.source().has_times()) return {};
     const std::string time = format_timestamp_ms(commit.time_us);
     return time.substr(0, time.find(' '));
   }
 
   void write_short(const reader::HistoryCommit& commit, std::string_view path,
                    const std::string& text) {
-    const bool is_missing = commit.is_boundary();
+    const bool is_missing = hides_change(commit);
     std::string time = date_of(commit);
     if (!time.empty() && time == date_) time = format_time_of_day(commit.time_us);
     time = fmt::format("{:<12} ", time.empty() ? "-" : time);
@@ -87,7 +92,7 @@ class BlameLines {
 
 void add_commit(Json& json, const std::string& prefix, const reader::HistoryCommit& commit,
                 reader::VmLabels& labels) {
-  if (commit.is_boundary()) {
+  if (hides_change(commit)) {
     for (const char* const field : {"seq", "commit", "time", "author", "domid"})
       json[prefix + field] = nullptr;
     return;
@@ -143,8 +148,9 @@ reader::ChainQuery blamed_range(const std::vector<reader::BlamedNode>& nodes, Se
   reader::ChainQuery range{.after_seq = ~Seq{0}, .up_to_seq = newest};
   for (const reader::BlamedNode& node : nodes) {
     for (const auto* const commit : {&node.value_change, &node.perms_change}) {
-      range.after_seq =
-          std::min(range.after_seq, commit->message.newest_seq() - (commit->is_boundary() ? 1 : 0));
+      const auto& gap = commit->message.gap;
+      const Seq first = gap ? gap->last : commit->message.newest_seq();
+      range.after_seq = std::min(range.after_seq, first - (hides_change(*commit) ? 1 : 0));
     }
   }
   return range;
@@ -155,7 +161,7 @@ int run(Context& context, const BlameOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
   const auto found = find_past_node(context, *repository, options.path, options.revision,
-                                    IfDestroyed::kUseLastState);
+                                    Extent::kSubtree, IfDestroyed::kUseLastState);
   if (!found) return report(context, found.error());
   const auto nodes = reader::blame(*repository, found->commit, found->path);
   if (!nodes) return report(context, nodes.error());

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "protocol/path.hh"
+#include "store/history/format/placeholders.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commands/diff_starts.hh"
@@ -16,6 +17,7 @@
 #include "tools/vxs/commits/transaction.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/missing.hh"
+#include "tools/vxs/context/moment.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
@@ -26,31 +28,23 @@ struct DiffOptions {
   bool starts = false;  ///< `from` and `to` name VMs whose starts are compared
 };
 
-Result<store::ObjectId> commit_at(const Context& context, const reader::Repository& repository,
-                                  const std::string& revision) {
-  auto commit = find_revision(repository, revision);
-  if (!commit) return commit;
-  return warn_if_squashed(context.common, repository, *commit, revision).map([&] {
-    return *commit;
-  });
-}
-
-/// Like commit_at(), but a time before the start of the history selects the oldest commit.
-Result<store::ObjectId> commit_at_or_oldest(const Context& context,
-                                            const reader::Repository& repository,
-                                            const std::string& revision) {
-  auto commit = commit_at(context, repository, revision);
-  if (commit || commit.error().kind != Error::Kind::kNotFound) return commit;
+/// Like select_moment(), but a time before the start of the history selects the oldest commit.
+Result<Moment> moment_or_oldest(const Context& context, const reader::Repository& repository,
+                                const std::string& revision) {
+  auto moment = select_moment(context, repository, revision);
+  if (moment || moment.error().kind != Error::Kind::kNotFound) return moment;
   const auto parsed = reader::parse_revision(repository, revision);
-  if (!parsed || parsed->kind != reader::Revision::Kind::kTime) return commit;
+  if (!parsed || parsed->kind != reader::Revision::Kind::kTime) return moment;
   const auto oldest = VXS_TRY(reader::oldest_commit(repository));
   if (parsed->to_us >= oldest.time_us && repository.may_have_boundaries())
-    return commit;  // A hole.
-  print_error(fmt::format(
-      "note: '{}' is older than the history{}; comparing from its first commit, #{} at {}",
-      revision, oldest.is_boundary ? " (older history is missing)" : "", oldest.seq,
-      reader::format_local_time(oldest.time_us)));
-  return oldest.id;
+    return moment;  // A hole.
+  context.limits.add(
+      {Limit::Kind::kMissingMoment,
+       fmt::format("'{}' is older than the history{}; comparing from its first commit, #{} at {}",
+                   revision, oldest.is_boundary ? " (older history is missing)" : "", oldest.seq,
+                   reader::format_local_time(oldest.time_us)),
+       fmt::format("use {} or a later revision", oldest.seq)});
+  return Moment{*parsed, oldest.id};
 }
 
 /// Rewrites the operands "A", "A PATH", "A..B" and "A..B PATH" as "A B PATH". An omitted revision
@@ -76,18 +70,73 @@ Result<DiffOptions> expand_operands(const reader::Repository& repository, DiffOp
   return options;
 }
 
-/// Reports the lost updates at or below `path` between two commits. The trees cannot show them.
-Result<void> note_overwrites(Context& context, const reader::Repository& repository,
-                             const store::ObjectId& from, const store::ObjectId& to,
-                             const std::string& path) {
-  constexpr std::size_t kMaxNotes = 10;
-  context.out.flush();
-  if (!context.out.is_open()) return {};
+/// Selects the changes between two commits.
+Result<reader::LogFilter> filter_between(const reader::Repository& repository,
+                                         const store::ObjectId& from, const store::ObjectId& to) {
   const auto first = VXS_TRY(reader::read_commit_head(repository, from));
   const auto last = VXS_TRY(reader::read_commit_head(repository, to));
   reader::LogFilter filter;
   filter.after_seq = std::min(first.seq, last.seq);
   filter.up_to_seq = std::max(first.seq, last.seq);
+  return filter;
+}
+
+/// Returns the placeholder of the node at `path`, or "" unless it exists and its value is hidden.
+std::string placeholder_of(const reader::TreeView& tree, std::string_view path) {
+  const auto node = tree.find(path).value_or(std::nullopt);
+  bool is_hidden = false;
+  const std::string value = node ? tree.value(*node, &is_hidden).value_or("") : "";
+  return is_hidden ? value : "";
+}
+
+/// Adds a limit if a node at or below `path` may have been written, but has the same placeholder in
+/// both trees.
+Result<void> check_hidden_values(const Context& context, const reader::TreeView& from,
+                                 const reader::TreeView& to, const std::string& path,
+                                 reader::LogFilter filter) {
+  const reader::Repository& repository = to.repository();
+  const auto is_placeholder = [](std::string_view value) {
+    return store::is_incomplete_value(value) || value.find(store::kOmitted) != std::string::npos;
+  };
+  if (path != "/") filter.path = path;
+  filter.key_filters = {[&](const store::CommitKey& key) {
+    return key.kind == store::CommitKey::Kind::kValue && is_placeholder(key.text);
+  }};
+  std::string found;
+  const auto check = [&](std::string_view node) {
+    const std::string placeholder = placeholder_of(to, node);
+    if (!placeholder.empty() && placeholder == placeholder_of(from, node)) found = node;
+  };
+  const auto visit = [&](const reader::HistoryCommit& commit) {
+    for (const store::RequestTrailer& request : commit.message.requests) {
+      if (is_placeholder(request.new_value()) &&
+          (path == "/" || protocol::is_within(request.path, path)))
+        check(request.path);
+    }
+    return found.empty();
+  };
+  const auto head = VXS_TRY(repository.main_head());
+  VXS_TRY(reader::walk_log(repository, head, filter, visit));
+  // Any node may have been written in a missing range.
+  if (found.empty() && !VXS_TRY(reader::find_missing(repository, head, filter.range())).empty()) {
+    VXS_TRY(reader::diff_trees({repository, {}}, to, path, [&](const reader::NodeChange& node) {
+      if (is_placeholder(node.new_value.value_or(""))) check(node.path);
+      return found.empty();
+    }));
+  }
+  if (!found.empty()) {
+    context.limits.add({Limit::Kind::kHiddenValue, found + " may differ, but its values are hidden",
+                        fmt::format("run 'vxs log {}' to list the writes", shell_word(found))});
+  }
+  return {};
+}
+
+/// Reports the lost updates at or below `path` that `filter` selects. The trees cannot show them.
+Result<void> note_overwrites(Context& context, const reader::Repository& repository,
+                             reader::LogFilter filter, const std::string& path) {
+  constexpr std::size_t kMaxNotes = 10;
+  context.out.flush();
+  if (!context.out.is_open()) return {};
   filter.only_overwrites = true;
   reader::VmLabels labels(repository);
   std::size_t count = 0;
@@ -125,30 +174,27 @@ int run(Context& context, const DiffOptions& raw_options) {
     }
     return report(context, error);
   };
-  const auto newer = commit_at(context, *repository, options.to);
+  const auto newer = select_moment(context, *repository, options.to);
   if (!newer) return report_revision(newer.error());
-  const auto older = commit_at_or_oldest(context, *repository, options.from);
+  const auto older = moment_or_oldest(context, *repository, options.from);
   if (!older) return report_revision(older.error());
   const auto resolved =
-      resolve_path(*repository, *newer, options.path.empty() ? "/" : options.path);
+      resolve_path(*repository, newer->commit, options.path.empty() ? "/" : options.path);
   if (!resolved) return report(context, resolved.error());
   const std::string& path = resolved->path;
-  const auto from = tree_at(*repository, *older, *resolved);
+  const auto from = tree_at(*repository, older->commit, *resolved);
   if (!from) return report(context, from.error());
-  const auto to = tree_at(*repository, *newer, *resolved);
+  const auto to = tree_at(*repository, newer->commit, *resolved);
   if (!to) return report(context, to.error());
-  auto stale = warn_if_stale(*to, path);
-  if (stale && !stale->find_guest(path)) stale = warn_if_stale(*from, path);
+  auto stale = check_nodes(context, *newer, *to, path, Extent::kSubtree);
+  if (stale) stale = check_nodes(context, *older, *from, path, Extent::kSubtree);
   if (!stale) return report(context, stale.error());
   const auto from_node = from->find(path);
   if (!from_node) return report(context, from_node.error());
   const auto to_node = to->find(path);
   if (!to_node) return report(context, to_node.error());
-  if (!*from_node && !*to_node) {
-    return report(context,
-                  not_found(describe_absent_node(*repository, options.path) + " at either revision",
-                            vm_path_hint(*repository, options.path)));
-  }
+  if (!*from_node && !*to_node)
+    return report(context, absent_node(*repository, options.path, " at either revision"));
   const auto result = reader::diff_trees(*from, *to, path, [&](const reader::NodeChange& change) {
     if (context.json()) {
       context.out.write(json_line("diff", change_json(change)));
@@ -159,7 +205,10 @@ int run(Context& context, const DiffOptions& raw_options) {
     return context.out.is_open();
   });
   if (!result) return report(context, result.error());
-  const auto noted = note_overwrites(context, *repository, *older, *newer, path);
+  const auto between = filter_between(*repository, older->commit, newer->commit);
+  if (!between) return report(context, between.error());
+  auto noted = check_hidden_values(context, *from, *to, path, *between);
+  if (noted) noted = note_overwrites(context, *repository, *between, path);
   return noted ? kExitOk : report(context, noted.error());
 }
 

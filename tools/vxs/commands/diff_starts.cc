@@ -61,8 +61,10 @@ class StartSnapshot {
   Result<void> read(const reader::Repository& repository) {
     // An ingested dump has no starts, so its VMs are compared as they are.
     if (vm_.created_at.is_inferred && vm_.has_shutdown_events) {
-      return not_found(fmt::format("cannot compare the start of {}: its history is missing",
-                                   instance_label(vm_)));
+      return reader::missing_moment(
+          fmt::format("cannot compare the start of {}: its history is missing",
+                      instance_label(vm_)),
+          "choose a later start, or query the archive");
     }
     store::ObjectId previous;
     for (const InstanceCommit& commit : instance_.commits) {
@@ -288,6 +290,16 @@ int diff_starts(Context& context, const std::string& first_vm, const std::string
       return report(context, result.error());
   }
   const std::vector<Difference> differences = compare(good, bad);
+  const auto source = reader::history_source(*repository).value_or(store::HistorySource());
+  for (const auto& [key, node] : good.nodes()) {
+    const auto other = bad.nodes().find(key);
+    if (other == bad.nodes().end() || other->second.value != node.value ||
+        !source.may_have_cut(node.value))
+      continue;
+    context.limits.add({Limit::Kind::kHiddenValue,
+                        "cannot compare " + key + ": both values are cut",
+                        "use the output of 'xenstore-ls -f', which has whole values"});
+  }
   if (!context.json()) {
     context.out.write(Colour::kRed, "--- " + good.summary());
     context.out.write("\n");

@@ -126,7 +126,7 @@ int run(Context& context, const ExportOptions& options) {
                                                   std::strerror(context.out.error()))));
     }
     Output stderr_output(context.common.colour, STDERR_FILENO);
-    Context stderr_context{context.common, stderr_output, context.source};
+    Context stderr_context{context.common, stderr_output, context.source, context.limits};
     print(stderr_context, options, loaded->last_seq, *exported);
     return kExitOk;
   }

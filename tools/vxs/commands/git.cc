@@ -163,8 +163,8 @@ int run(Context& context, const GitOptions& options) {
   CommonOptions common = context.common;
   if (options.names_repository()) common.repository = std::exchange(arguments.back(), ".");
   Source source(common, kReadsOnlyRealHistory);
-  const auto repository =
-      open_history({common, context.out, options.names_repository() ? source : context.source});
+  const auto repository = open_history(
+      {common, context.out, options.names_repository() ? source : context.source, context.limits});
   if (!repository) return report(context, repository.error());
   arguments.insert(arguments.begin(),
                    {"bash", "--norc", "-c", kGitAsOwner, "vxs", repository->path()});
@@ -190,7 +190,7 @@ Command git_command() {
   command.forwarded_arguments = &options.arguments;
   command.supports_json = false;
   command.use_pager();
-  command.needs = [&options] { return git_needs(options); };
+  command.needs = [&options] { return git_needs(options).claiming(Claim::kOwnStatus); };
   command.examples = {"vxs git log --graph --oneline",
                       "GIT_DEFAULT_REF_FORMAT=files git clone -u 'vxs git upload-pack' "
                       "xen1:/var/lib/vxenstored/history.git"};

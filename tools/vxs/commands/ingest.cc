@@ -24,6 +24,8 @@ namespace {
 
 using SourceKind = store::HistorySource::Kind;
 
+constexpr std::uint64_t kMaxIngestedFileBytes = std::uint64_t{4} << 30U;
+
 struct IngestArguments {
   std::vector<std::string> files;
   std::string output, root;
@@ -138,6 +140,13 @@ int run(Context& context, const IngestArguments& arguments) {
   }
   auto rules = read_redaction_rules(context.common.config);
   if (!rules) return report(context, rules.error());
+  const bool has_output = !arguments.output.empty();
+  const std::string output =
+      has_output ? arguments.output : default_output(arguments.files.front());
+  // The history needs about as much space as its input, whereas dom0's /tmp may be small.
+  std::error_code ignored;
+  const std::string directory =
+      (std::filesystem::absolute(output, ignored) / "").parent_path().parent_path();
   std::vector<MappedInput> files;
   std::vector<ingest::Input> inputs;
   std::uint64_t total_bytes = 0;
@@ -145,7 +154,7 @@ int run(Context& context, const IngestArguments& arguments) {
     if (path == "-" && ::isatty(STDIN_FILENO) == 1) {
       std::cerr << "Paste the dump or log, then press Ctrl-D on an empty line.\n";
     }
-    auto file = MappedInput::open(path);
+    auto file = MappedInput::open(path, kMaxIngestedFileBytes, directory);
     if (!file) return report(context, file.error());
     const std::string name = path == "-" ? "standard input" : path;
     if (store::migration::looks_like_saved_state(file->text())) {
@@ -159,9 +168,6 @@ int run(Context& context, const IngestArguments& arguments) {
   }
   options.on_progress = IngestProgress(total_bytes);
 
-  const bool has_output = !arguments.output.empty();
-  const std::string output =
-      has_output ? arguments.output : default_output(arguments.files.front());
   NewHistory history(output, !has_output, *std::move(rules));
   ingest::Warnings warnings;
   const auto result = ingest::ingest(inputs, options, history, warnings);

@@ -104,7 +104,7 @@ Command log_command() {
       .takes("COUNT");
   command.add("-f,--follow", &style.follow, "Keep printing new changes as they happen");
   command.uses_pager = [&style] { return !style.follow; };
-  command.declare(kReadsHistory);
+  command.declare(kReadsHistory.claiming(Claim::kOwnStatus));
   command.examples = {"vxs log -5",
                       "vxs log web1 vif0 --since '1 hour ago'",
                       "vxs log --graph web1",

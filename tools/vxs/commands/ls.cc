@@ -32,8 +32,13 @@ class NodePrinter {
 
   Result<void> print_value(const std::string& path, const reader::HistoryNode& node) {
     if (context_.json()) return print_json(path, node);
-    const auto value = VXS_TRY(tree_.value(node));
-    if (options_.raw) {
+    bool is_hidden = false;
+    const auto value = VXS_TRY(tree_.value(node, &is_hidden));
+    if (options_.raw && is_hidden) {
+      context_.limits.add({Limit::Kind::kHiddenValue,
+                           "cannot print the value of " + path + ": it is redacted, omitted or cut",
+                           "use xenstore-read for the present value, or omit --raw"});
+    } else if (options_.raw) {
       context_.out.write_raw(value);
     } else {
       context_.out.write(protocol::escaped(value) + "\n");
@@ -114,12 +119,12 @@ class NodePrinter {
   std::vector<Item> stack_;
 };
 
-template <auto Print>
+template <auto Print, Extent kExtent>
 int run_node_printer(Context& context, const NodeOptions& options) {
   if (options.revision.empty()) require_node(context, options.path);
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto found = find_past_node(context, *repository, options.path, options.revision);
+  const auto found = find_past_node(context, *repository, options.path, options.revision, kExtent);
   if (!found) return report(context, found.error());
   NodePrinter printer(context, options, found->tree, found->stale);
   const auto result = (printer.*Print)(found->path, found->node);
@@ -133,7 +138,8 @@ Command ls_command() {
                   "List a subtree, now or at a past revision\n\n"
                   "Reads the history, in which secrets are masked. The output and the options -f "
                   "and -p are those of xenstore-ls.");
-  NodeOptions& options = command.runs<NodeOptions>(run_node_printer<&NodePrinter::print_subtree>);
+  NodeOptions& options =
+      command.runs<NodeOptions>(run_node_printer<&NodePrinter::print_subtree, Extent::kSubtree>);
   command.add("PATH", &options.path, "Subtree to list (default: /)");
   add_at_option(command, options.revision);
   command.add("-f,--full-paths", &options.full_paths, "Show full paths instead of indented names");
@@ -149,7 +155,8 @@ Command read_command() {
   Command command("read",
                   "Print a node's value, now or at a past revision\n\n"
                   "Reads the history, in which secrets are masked.");
-  NodeOptions& options = command.runs<NodeOptions>(run_node_printer<&NodePrinter::print_value>);
+  NodeOptions& options =
+      command.runs<NodeOptions>(run_node_printer<&NodePrinter::print_value, Extent::kNode>);
   command.add("PATH", &options.path, "Node to read").required();
   add_at_option(command, options.revision);
   command.add("--raw", &options.raw, "Print the value without escaping or a newline");

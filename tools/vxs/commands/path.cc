@@ -56,7 +56,7 @@ Command path_command() {
   PathOptions& options = command.runs<PathOptions>(run);
   command.add("PATH", &options.path, "Node to locate").required();
   add_at_option(command, options.revision);
-  command.declare(kReadsHistory);
+  command.declare(kReadsHistory.claiming(Claim::kOwnStatus));
   command.examples = {"vxs path web1:name", "vxs git show main:$(vxs path /tool/a)"};
   return command;
 }

@@ -124,7 +124,7 @@ Command pin_add_command() {
            "Name of the pin: a letter, followed by letters, digits, '-', '_' or '.'")
       .required();
   command.add("REV", &options.revision, "Revision to pin (default: HEAD)");
-  command.declare(kModifiesWithHistory);
+  command.declare(kModifiesWithHistory.claiming(Claim::kOwnStatus));
   command.examples = {"vxs pin add before-upgrade", "vxs pin add outage 07:24"};
   return command;
 }
@@ -134,7 +134,7 @@ Command pin_list_command() {
   command.action = list_pins;
   command.alias = "ls";
   command.use_pager();
-  command.declare(kReadsOnlyRealHistory);
+  command.declare(kReadsOnlyRealHistory.claiming(Claim::kOwnStatus));
   command.examples = {"vxs pin list"};
   return command;
 }
@@ -144,7 +144,7 @@ Command pin_rm_command() {
   PinOptions& options = command.runs<PinOptions>(run);
   command.add("NAME", &options.name, "Pin to remove").required();
   options.remove = true;
-  command.declare(kModifiesWithHistory);
+  command.declare(kModifiesWithHistory.claiming(Claim::kOwnStatus));
   command.examples = {"vxs pin rm before-upgrade"};
   return command;
 }
@@ -160,7 +160,7 @@ Command pin_command() {
   command.action = list_pins;
   command.subcommands = {pin_add_command(), pin_list_command(), pin_rm_command()};
   command.use_pager();
-  command.declare(kReadsOnlyRealHistory);
+  command.declare(kReadsOnlyRealHistory.claiming(Claim::kOwnStatus));
   command.examples = {"vxs pin add before-upgrade", "vxs diff before-upgrade HEAD",
                       "vxs pin rm before-upgrade"};
   return command;

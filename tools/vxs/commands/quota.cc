@@ -314,7 +314,7 @@ Command quota_command() {
   QuotaOptions& options = command.runs<QuotaOptions>(run);
   command.add("VM", &options.domain, "Domain to show (default: all)");
   command.use_pager();
-  command.declare(kReadsHost);
+  command.declare(kReadsHost.claiming(Claim::kOwnStatus));
   command.examples = {"vxs quota", "vxs quota web1"};
   return command;
 }

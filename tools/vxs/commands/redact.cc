@@ -343,7 +343,9 @@ Command redact_command() {
   command.add("--yes", &options.yes, "Delete the affected epochs without asking")
       .excludes("--dry-run");
   command.supports_json = false;
-  command.needs = [&options] { return options.dry_run ? kReadsOnlyRealHistory : kRedactsHistory; };
+  command.needs = [&options] {
+    return (options.dry_run ? kReadsOnlyRealHistory : kRedactsHistory).claiming(Claim::kOwnStatus);
+  };
   command.examples = {"vxs redact --dry-run", "vxs redact '/local/domain/*/data/licence'"};
   return command;
 }

@@ -81,8 +81,9 @@ Result<std::pair<std::string, std::string>> capture_command(const std::string& l
   Output out(ColourMode::kNever, output.get());
   Source source(common, kReadsHistory);
   source.use_unpacked_report(unpacked);
-  Context context{common, out, source};
-  exit_code = invocation->command.action(context);
+  Limits limits(common, out, invocation->command.needs().claim);
+  Context context{common, out, source, limits};
+  exit_code = run_command(invocation->command, context);
   out.flush();
   ::dup2(terminal.get(), STDERR_FILENO);
   // Such an error may name local files.
@@ -245,12 +246,8 @@ class ReportWriter {
       vm_operand_ = fmt::format("dom{}", vm->diagnosis.vm.domid);
       if (vm->end_seq != ~Seq{0}) vm_operand_ = vm->diagnosis.vm.operand_of(vm->diagnosis.vm.domid);
     }
-    ReportScope scope =
+    const ReportScope scope =
         VXS_TRY(select_report_scope(repository, investigator, vm ? &*vm : nullptr, range));
-    if (!options_.until.empty() && scope.next.is_null()) {
-      const auto whole = VXS_TRY(Investigator::open(context_, repository, is_current, ""));
-      if (whole.now_us() < scope.end_us) scope.source_end_us = whole.now_us();
-    }
     if (scope.is_limited) {
       print_error(
           fmt::format("warning: the report has only the newest {} commits; choose the period with "
@@ -402,7 +399,7 @@ Command report_command() {
       .add("-o,--output", &options.output,
            "Write or replace this file (default: a new vxs-report.tar.gz; -: standard output)")
       .takes("FILE");
-  command.declare(kReadsHistory);
+  command.declare(kReadsHistory.claiming(Claim::kOwnStatus));
   command.examples = {"vxs report web1",
                       "vxs report --since 1h --keep errors,/tool/agent -o race.tar.gz"};
   return command;

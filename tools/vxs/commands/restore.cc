@@ -33,6 +33,7 @@
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/live_store.hh"
+#include "tools/vxs/context/moment.hh"
 #include "tools/vxs/output/json.hh"
 
 extern "C" {  // xenstore.h does not declare C linkage
@@ -526,19 +527,21 @@ void print_kept(const std::vector<LaterSubtree>& kept, bool force) {
             << commands;
 }
 
-Result<RestoreSource> read_source(const Context& context, const RestoreOptions& options,
-                                  bool is_first_attempt) {
+Result<RestoreSource> read_source(const Context& context, const RestoreOptions& options) {
   const auto repository = VXS_TRY(open_history_for_update(context));
   const auto head = VXS_TRY(repository.main_head());
   const auto head_commit = VXS_TRY(reader::read_commit_head(repository, head));
   const auto target = VXS_TRY(resolve_path(repository, head, options.path));
-  const auto commit = VXS_TRY(find_revision(repository, options.revision));
-  if (is_first_attempt) {
-    VXS_TRY(warn_if_squashed(context.common, repository, commit, options.revision));
-  }
+  const Moment moment = VXS_TRY(select_moment(context, repository, options.revision));
+  const store::ObjectId& commit = moment.commit;
   const auto old_commit = VXS_TRY(reader::read_commit_head(repository, commit));
   const auto tree = VXS_TRY(tree_at(repository, commit, target));
-  if (is_first_attempt) VXS_TRY(warn_if_stale(tree, target.path));
+  VXS_TRY(check_nodes(context, moment, tree, target.path, Extent::kSubtree));
+  if (options.apply && context.limits.decisive() != nullptr) {
+    return reader::missing_moment(
+        fmt::format("cannot restore {}: its state at that revision is unknown", options.path),
+        "choose another revision, or use --force to restore the recorded state");
+  }
   if (target.path.starts_with('@')) {
     return invalid("cannot restore " + target.path + ": special nodes have no value",
                    "use xenstore-chmod to set their watch permissions");
@@ -640,7 +643,7 @@ int run(Context& context, const RestoreOptions& options) {
   for (int i = 0; i < kMaxAttempts; ++i) {
     // Read the history again for each attempt, because the conflicting change may have affected the
     // nodes to restore.
-    const auto source = read_source(context, options, i == 0);
+    const auto source = read_source(context, options);
     if (!source) return report(context, source.error());
     const auto store = client::open_store(location->socket);
     if (!store) return report(context, store.error());
@@ -680,7 +683,8 @@ Command restore_command() {
   command.add("--force", &options.force,
               "Restore refused nodes too, and accept another host's history");
   command.needs = [&options] {
-    return options.apply ? kModifiesWithHistory : kReadsOnlyRealHistory;
+    return (options.apply ? kModifiesWithHistory : kReadsOnlyRealHistory)
+        .claiming(options.force ? Claim::kOwnStatus : Claim::kState);
   };
   command.examples = {"vxs restore /tool/backup --at 5m",
                       "vxs restore /tool/backup --at 1234 --apply"};

@@ -39,7 +39,7 @@ Result<ShowTarget> find_commit(const reader::Repository& repository, const std::
     commit = parent;
   }
   if (commit.is_boundary && !commit.gap) {
-    return not_found(
+    return reader::missing_moment(
         fmt::format("cannot show {}: older history is missing, and only the tree of #{} remains",
                     text, commit.seq),
         fmt::format("run 'vxs ls --at {}' to list it", commit.seq));
@@ -77,12 +77,10 @@ Result<void> note_missing_started_by(Context& context, const reader::Repository&
   if (!commit.started_by().empty()) return {};
   const Seq first_seq = reader::connection_of(commit).first_seq;
   const auto range = VXS_TRY(reader::find_removed_record(repository, first_seq));
-  if (!range) return {};
-  if (context.json()) {
-    note_missing(context, {&*range, 1});
-  } else {
-    context.out.flush();
-    print_error("note: the client's parent process is unknown: " + range->describe());
+  if (range) {
+    context.limits.add({Limit::Kind::kMissingChanges,
+                        "the client's parent process is unknown: " + range->describe(), "",
+                        *range});
   }
   return {};
 }
@@ -117,7 +115,7 @@ Command show_command() {
   ShowOptions& options = command.runs<ShowOptions>(run);
   command.add("REV", &options.revision, "Revision to show").required();
   command.use_pager();
-  command.declare(kReadsHistory);
+  command.declare(kReadsHistory.claiming(Claim::kOwnStatus));
   command.examples = {"vxs show HEAD", "vxs show 83", "vxs show HEAD~2"};
   return command;
 }

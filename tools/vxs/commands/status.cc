@@ -471,7 +471,9 @@ Command status_command() {
            "Show the history's reach, size, growth, limits, holes and pinned periods")
       .excludes("--all");
   command.uses_pager = [&options] { return options.all; };
-  command.needs = [&options] { return options.history ? kReadsOnlyRealHistory : kReadsHistory; };
+  command.needs = [&options] {
+    return (options.history ? kReadsOnlyRealHistory : kReadsHistory).claiming(Claim::kOwnStatus);
+  };
   command.examples = {"vxs status", "vxs status --history", "vxs status --all --json"};
   return command;
 }

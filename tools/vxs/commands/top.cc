@@ -59,7 +59,8 @@ Result<TopOptions> normalise_top_options(TopOptions options) {
 
 Needs top_needs(const TopOptions& raw_options) {
   const auto options = normalise_top_options(raw_options);
-  return options && options->is_daemon_view() ? kReadsHost : kReadsHistory;
+  return options && options->is_daemon_view() ? kReadsHost
+                                              : kReadsHistory.claiming(Claim::kOwnStatus);
 }
 
 Result<void> print_daemon_view(Context& context, const TopOptions& options) {

@@ -20,6 +20,7 @@
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/missing.hh"
+#include "tools/vxs/context/moment.hh"
 #include "tools/vxs/context/since.hh"
 #include "tools/vxs/diagnosis/explanation.hh"
 #include "tools/vxs/diagnosis/instance_format.hh"
@@ -120,7 +121,7 @@ class VmLister {
     if (count_ != 0) return note_missing(context_, repository_, searched);
     const auto source = VXS_TRY(reader::history_source(repository_));
     if (options_.orphans && source.is_partial) {
-      return not_found(
+      return reader::missing_moment(
           "cannot identify orphaned nodes: partial input does not show which domains exist",
           "use '-R /run/xenstored/socket' in dom0, or -R with the complete output of "
           "'xenstore-ls -fp'");
@@ -128,8 +129,10 @@ class VmLister {
     if (options_.orphans && options_.vm.empty()) return not_found("no orphaned nodes");
     const std::string what =
         options_.vm.empty() ? "no matching VMs" : "no VM matching '" + options_.vm + "'";
-    return no_results(repository_, searched,
-                      what + (source.is_excerpt() ? " in this partial input" : " in the history"));
+    if (!source.is_excerpt()) return no_results(repository_, searched, what + " in the history");
+    return reader::missing_moment(
+        no_results(repository_, searched, what + " in this partial input").value().message,
+        "query the host itself, or its complete log");
   }
 
  private:
@@ -250,7 +253,7 @@ class VmLister {
     const diagnosis::Lifecycle& vm = diagnosis.vm;
     if (!date_ && !vm.has_expired_start && !vm.scope.empty() &&
         context_.source.conversion_note().empty())
-      print_error("note: the input is " + vm.scope);
+      context_.limits.add({Limit::Kind::kSource, "the input is " + vm.scope});
     print_headings(vm);
     const diagnosis::Stamp& start = vm.created_at;
     const std::int64_t elapsed_us =
@@ -309,10 +312,10 @@ int run(Context& context, const VmsOptions& raw_options) {
   const auto repository = open_history(context, &is_current);
   if (!repository) return report(context, repository.error());
   if (options.names) {
-    const auto printed = find_revision(*repository, options.at.empty() ? "HEAD" : options.at)
-                             .and_then([&](const store::ObjectId& newest) {
-                               return print_vm_names(context, *repository, newest, options.limit);
-                             });
+    const auto printed =
+        select_moment(context, *repository, options.at).and_then([&](const Moment& moment) {
+          return print_vm_names(context, *repository, moment.commit, options.limit);
+        });
     return printed ? kExitOk : report(context, printed.error());
   }
   const auto investigator = Investigator::open(context, *repository, is_current, options.at);

@@ -21,6 +21,7 @@
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/live_store.hh"
 #include "tools/vxs/context/missing.hh"
+#include "tools/vxs/context/moment.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 #include "tools/vxs/selection/author_filter.hh"
@@ -34,6 +35,8 @@ struct WatchesOptions {
   std::string path, revision;
   std::vector<std::string> author;
   bool all = false;
+
+  [[nodiscard]] bool lists_all() const { return all || (!author.empty() && revision.empty()); }
 };
 
 /// Returns the display name of the client, such as "xl[812]", "web1 (dom7)" or "dom0 kernel".
@@ -78,6 +81,7 @@ using WatchStarts = std::map<std::pair<ConnectionId, std::string>, std::string>;
 Result<WatchStarts> read_watch_starts(Context& context) {
   if (const auto& daemon = context.source.daemon(); daemon && !daemon->history_repository)
     return WatchStarts();
+  context.limits.depend_on_past();  // The daemon supplies the watches themselves.
   const auto repository = VXS_TRY(open_history(context));
   const auto head = VXS_TRY(repository.main_head());
   const auto events = VXS_TRY(reader::read_watches_at(repository, head, {}));
@@ -288,9 +292,9 @@ Result<bool> add_watches_at(RecordedWatchList& list, const reader::Repository& r
 Result<void> list_recorded_watches(Context& context, const WatchesOptions& options) {
   const auto repository = VXS_TRY(open_history(context));
   const bool has_revision = !options.revision.empty();
-  const auto revision =
-      VXS_TRY(reader::parse_revision(repository, has_revision ? options.revision : "HEAD"));
-  const auto id = VXS_TRY(reader::resolve_revision(repository, revision));
+  const Moment moment = VXS_TRY(select_moment(context, repository, options.revision));
+  const reader::Revision& revision = moment.revision;
+  const store::ObjectId& id = moment.commit;
   const auto commit = VXS_TRY(reader::read_commit(repository, id));
   auto path =
       VXS_TRY(options.path.empty() ? ResolvedPath{} : resolve_path(repository, id, options.path));
@@ -298,18 +302,21 @@ Result<void> list_recorded_watches(Context& context, const WatchesOptions& optio
   reader::VmLabels labels(repository);
   WatchFormatter formatter(commit, labels);
   RecordedWatchList list(formatter, std::move(path), std::move(author));
-  const bool all = options.all || (!options.author.empty() && !has_revision);
+  const bool all = options.lists_all();
   const auto add = [&](const reader::WatchPeriod& period) { list.add(period); };
   const bool is_recorded = VXS_TRY(all ? reader::walk_watches(repository, id, add)
                                        : add_watches_at(list, repository, revision, commit));
   if (!is_recorded) {
-    return not_found(fmt::format("cannot list watches: they were not recorded {}",
-                                 has_revision ? "at this revision" : "in this history"));
+    return reader::missing_moment(
+        fmt::format("cannot list watches: they were not recorded {}",
+                    has_revision ? "at this revision" : "in this history"),
+        "query a host that records them, or a log that includes watch requests");
   }
   list.print(context, all);
   if (!list.empty()) return all ? note_missing(context, repository, {}) : Result<void>{};
   if (!commit.source().has_times())
-    return not_found("cannot list watches: the source has only nodes");
+    return reader::missing_moment("cannot list watches: the source has only nodes",
+                                  "query a history or a log");
   std::string message = "no matching watches";
   if (!options.path.empty()) {
     const std::string hint = vm_path_hint(repository, options.path);
@@ -348,7 +355,9 @@ Command watches_command() {
   add_at_option(command, options.revision);
   command.add("-a,--all", &options.all, "Include watches that have ended").excludes("--at");
   command.use_pager();
-  command.declare(kReadsHistory);
+  command.needs = [&options] {
+    return kReadsHistory.claiming(options.lists_all() ? Claim::kOwnStatus : Claim::kState);
+  };
   command.examples = {"vxs watches web1:device/vif/0/state", "vxs watches --by xl",
                       "vxs watches --all web1:device", "vxs watches @releaseDomain --at 83"};
   return command;

@@ -158,7 +158,7 @@ Command web_command() {
            "or no history, any free port)")
       .takes("PORT|SOCKET")
       .normalised_by(web::with_loopback_host);
-  command.declare(kReadsHistory);
+  command.declare(kReadsHistory.claiming(Claim::kOwnStatus));
   command.examples = {"vxs web", "vxs web --listen 8080", "vxs -R saved.git web"};
   return command;
 }

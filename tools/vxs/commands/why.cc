@@ -3,10 +3,12 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <cctype>
 #include <map>
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "store/base/plural.hh"
@@ -92,6 +94,17 @@ std::string zombie_note(const Context& context, std::string_view subject) {
                      fmt::format("Xen has not freed {}; run 'vxs status' for advice", subject));
 }
 
+/// Makes the verdict of a VM that has not ended unknown. The source then shows only a last state.
+void add_doubt(diagnosis::Diagnosis& diagnosis, std::string reason, std::string hint) {
+  diagnosis.findings.insert(diagnosis.findings.begin(),
+                            {.cause = diagnosis::Cause::kHistoryIncomplete,
+                             .verdict = Verdict::kUnknown,
+                             .headline = "was last seen " + diagnosis.describe_state(),
+                             .message = std::move(reason),
+                             .hint = std::move(hint),
+                             .at = {.time_us = diagnosis.vm.until_us, .actor = {}}});
+}
+
 /// A VM that existed at the end of a stale copy may be running or not. With --host, the question is
 /// about that history, so the verdict stands.
 void account_for_silence(const Context& context, diagnosis::Diagnosis& diagnosis,
@@ -102,14 +115,34 @@ void account_for_silence(const Context& context, diagnosis::Diagnosis& diagnosis
     diagnosis.notes.push_back("this is the last known state");
     return;
   }
-  diagnosis.findings.insert(
-      diagnosis.findings.begin(),
-      {.cause = diagnosis::Cause::kHistoryIncomplete,
-       .verdict = Verdict::kUnknown,
-       .headline = "was last seen " + diagnosis.describe_state(),
-       .message = fmt::format("the copy of {} is out of date", copy->host),
-       .hint = "Check whether the VM is still running before you start it elsewhere",
-       .at = {.time_us = diagnosis.vm.until_us, .actor = {}}});
+  add_doubt(diagnosis, fmt::format("the copy of {} is out of date", copy->host),
+            "Check whether the VM is still running before you start it elsewhere");
+}
+
+/// Nothing can happen to an instance after its end, but a name may have selected a later one.
+Result<void> check_is_newest(const Context& context, const Investigator& investigator,
+                             const diagnosis::Stamp& end, const std::string& operand) {
+  if (operand.find_first_of("@#") != std::string::npos) {
+    context.limits.depend_on_past();
+    return {};
+  }
+  const auto missing = VXS_TRY(investigator.missing({.after_seq = end.seq}));
+  if (!missing.empty()) {
+    context.limits.add({Limit::Kind::kMissingMoment,
+                        "the VM may have been started again: " + missing.front().describe(),
+                        "read the toolstack's log for that period", missing.front()});
+  }
+  return {};
+}
+
+void account_for_limits(const Context& context, diagnosis::Diagnosis& diagnosis) {
+  const Limit* const limit = context.limits.decisive();
+  if (limit == nullptr || diagnosis.verdict() == Verdict::kFailed ||
+      diagnosis.verdict() == Verdict::kUnknown)
+    return;
+  std::string hint = with_source(context.common, limit->hint);
+  if (!hint.empty()) hint.front() = static_cast<char>(std::toupper(hint.front()));
+  add_doubt(diagnosis, limit->message, std::move(hint));
 }
 
 /// `found_on` is the other host on which a search of the pool has found the VM.
@@ -130,6 +163,11 @@ Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
   if (const auto& copy = context.source.copy();
       options.at.empty() || (copy && copy->age_us && investigator.now_us() >= copy->end_us()))
     account_for_silence(context, diagnosis, !found_on.empty());
+  if (const auto& end = diagnosis.vm.ended_at) {
+    VXS_TRY(check_is_newest(context, investigator, *end, options.vm));
+  } else {
+    account_for_limits(context, diagnosis);
+  }
   SpanMedians medians;
   if (context.json() ? !diagnosis.operations.empty() : may_have_slow_span(diagnosis))
     medians = VXS_TRY(investigator.span_medians(&instance));
@@ -154,6 +192,17 @@ Result<Verdict> explain_vm_in_pool(Context& context, const Result<Investigator>&
   }
   const Itinerary itinerary = build_itinerary(search.instances);
   const HostedInstance& subject = *itinerary.subject;
+  // Other histories matter only if the VM is not running on a host that was searched.
+  if (subject.copy && subject.holds_vm()) {
+    context.limits.depend_on_past();
+  } else if (options.at.empty()) {
+    context.limits.depend_on_present();
+  }
+  if (!search.doubt.empty() && !subject.holds_vm()) {
+    context.limits.add(
+        {Limit::Kind::kUnsearchedHosts, "the VM may be running on another host: " + search.doubt,
+         "run 'vxs pool status', and check the other hosts before you start the VM"});
+  }
   options.vm = subject.operand;
   Verdict verdict = Verdict::kUnknown;
   if (subject.copy) {
@@ -161,7 +210,7 @@ Result<Verdict> explain_vm_in_pool(Context& context, const Result<Investigator>&
       verdict = VXS_TRY(explain_vm(remote, investigator, options, subject.host));
       return {};
     };
-    VXS_TRY(investigate_copy(context, *subject.copy, options.at, explain));
+    VXS_TRY(investigate_copy(context, context.limits, *subject.copy, options.at, explain));
   } else {
     verdict = VXS_TRY(explain_vm(context, *local, options));
   }
@@ -216,6 +265,9 @@ class HostOverview {
     std::ranges::stable_sort(problems_, std::greater<>(), [](const Instance& instance) {
       return std::pair(instance.diagnosis.verdict(), instance.diagnosis.findings.front().at.seq);
     });
+    const auto missing =
+        VXS_TRY(investigator_.missing({.after_seq = since.seq, .since_us = since_us}));
+    if (problems_.empty()) check_period(missing, since_text.empty(), since_us);
     if (context_.json()) {
       VXS_TRY(write_json());
     } else {
@@ -226,9 +278,7 @@ class HostOverview {
                       "Note: " + zombie_note(context_, "every destroyed domain") + '.');
       if (!scope.empty()) write_wrapped(context_.out, Colour::kNone, "Scope: " + scope);
     }
-    VXS_TRY(note_missing(
-        context_, repository_,
-        {.after_seq = since.seq, .up_to_seq = investigator_.head().seq, .since_us = since_us}));
+    note_missing(context_, missing);
     return problems_.empty() ? Verdict::kHealthy : problems_.front().diagnosis.verdict();
   }
 
@@ -244,6 +294,22 @@ class HostOverview {
         loop_members_.insert(run.stopped_at.seq);
     }
     if (!is_listed && !instance.diagnosis.findings.empty()) problems_.push_back(instance);
+  }
+
+  /// A VM may have failed in a missing range. The default period need not include the time before
+  /// the history, or before the host last lost its power.
+  void check_period(const std::vector<reader::MissingRange>& missing, bool is_default,
+                    std::optional<std::int64_t>& since_us) const {
+    for (const reader::MissingRange& range : missing) {
+      const bool is_power_cut = range.causes() == std::vector{store::LossCause::kUncleanShutdown};
+      if (is_default && (!range.start_us || is_power_cut)) {
+        since_us = std::max(since_us.value_or(0), range.end_us);
+        return;
+      }
+      context_.limits.add({Limit::Kind::kMissingMoment, range.describe(),
+                           fmt::format("use '--since {}' for the later period", range.last_seq),
+                           range});
+    }
   }
 
   Result<void> write_json() const {
@@ -267,12 +333,14 @@ class HostOverview {
     }
     constexpr std::size_t kMinutesLength = 16;
     const bool is_cut_short = problems_.size() >= kMaxListedProblems;
+    const bool is_known = context_.limits.decisive() == nullptr;
+    if (counts.empty())
+      counts.emplace_back(is_known ? "No problems" : "Unknown: no recorded problem");
     write_wrapped(
-        context_.out, problems_.empty() ? Colour::kGreen : Colour::kBold,
+        context_.out, problems_.empty() && is_known ? Colour::kGreen : Colour::kBold,
         fmt::format(
-            "{} among {}{}{}",
-            counts.empty() ? "No problems" : fmt::format("{}", fmt::join(counts, ", ")),
-            is_cut_short ? "the newest " : "", plural(vm_count_, "VM"),
+            "{} among {}{}{}", fmt::join(counts, ", "), is_cut_short ? "the newest " : "",
+            plural(vm_count_, "VM"),
             since_us ? " since " + format_timestamp_ms(*since_us).substr(0, kMinutesLength) : ""));
   }
 

@@ -229,7 +229,7 @@ Result<void> print_contention(Context& context, const reader::Repository& reposi
       write_contention(context.out, table, row);
     }
   }
-  if (!note.empty()) note_search(context, note);
+  if (!note.empty()) context.limits.add({Limit::Kind::kSearch, note});
   return note_coverage(context, repository, filter);
 }
 

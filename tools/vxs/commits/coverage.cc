@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "tools/vxs/context/missing.hh"
-#include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 namespace {
@@ -61,21 +60,8 @@ Result<QueryLimits> find_query_limits(const reader::Repository& repository,
 
 }  // namespace
 
-void note_search(Context& context, const std::string& message) {
-  if (context.json()) return context.out.write(json_line("search_note", {{"message", message}}));
-  context.out.flush();
-  if (context.out.is_open()) print_error("note: " + message);
-}
-
 void note_omitted(Context& context, const reader::OmittedAttempts& omitted) {
-  if (!context.json()) {
-    context.out.flush();
-    return print_error("note: " + omitted.describe());
-  }
-  context.out.write(json_line("omitted_attempts",
-                              {{"domid", or_null(omitted.domid)},
-                               {"first_seq", omitted.domid ? Json(omitted.first_seq) : Json()},
-                               {"message", omitted.describe()}}));
+  context.limits.add({Limit::Kind::kSearch, omitted.describe(), "", omitted});
 }
 
 Result<void> note_coverage(Context& context, const reader::Repository& repository,
@@ -85,7 +71,7 @@ Result<void> note_coverage(Context& context, const reader::Repository& repositor
   const QueryLimits limits = VXS_TRY(find_query_limits(repository, searched));
   note_missing(context, limits.expired);
   for (const auto& omitted : limits.omitted) note_omitted(context, omitted);
-  for (const std::string& note : limits.notes) print_error("note: " + note);
+  for (const std::string& note : limits.notes) context.limits.add({Limit::Kind::kSource, note});
   return {};
 }
 

@@ -10,13 +10,9 @@
 
 namespace vxs::tools {
 
-/// Prints a note on stderr or, with --json, an `omitted_attempts` object.
 void note_omitted(Context& context, const reader::OmittedAttempts& omitted);
 
-/// Prints a note on stderr or, with --json, a `search_note` object.
-void note_search(Context& context, const std::string& message);
-
-/// Prints a note for each limit that applies to `searched`. Call it after the results. Errors: kIo.
+/// Adds each limit that applies to `searched`. Call it after the results. Errors: kIo.
 [[nodiscard]] Result<void> note_coverage(Context& context, const reader::Repository& repository,
                                          const reader::LogFilter& searched);
 

@@ -6,7 +6,6 @@
 #include <chrono>
 #include <memory>
 #include <optional>
-#include <set>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -69,7 +68,7 @@ class LogPrinter {
       for (const std::string& note : notes) message += "; " + note;
       return no_entries(repository_, filter, message);
     }
-    for (const std::string& note : notes) note_search(context_, note);
+    for (const std::string& note : notes) context_.limits.add({Limit::Kind::kSearch, note});
     return note_coverage(context_, repository_, filter);
   }
 
@@ -312,10 +311,9 @@ class LogPrinter {
     pending_.erase(repeats.begin(), repeats.end());
     if (limit != 0 && pending_.size() > limit) pending_.resize(limit);
     VXS_TRY(print_pending());
-    for (const std::string& note : notes) {
-      if (printed_notes_.insert(note).second) note_search(context_, note);
-    }
+    for (const std::string& note : notes) context_.limits.add({Limit::Kind::kSearch, note});
     for (const auto& filter : searched) VXS_TRY(note_coverage(context_, repository_, filter));
+    context_.limits.flush();
     context_.out.flush();
     return {};
   }
@@ -366,8 +364,7 @@ class LogPrinter {
   std::unique_ptr<Lookups> lookups_;
   std::optional<Seq> unexamined_seq_;  ///< where a bounded search for races has stopped
   Seq followed_watch_seq_ = 0;         ///< --follow has handled the watches up to this record
-  std::set<std::string> printed_notes_;
-  std::vector<Pending> pending_;  ///< newest first
+  std::vector<Pending> pending_;       ///< newest first
 };
 
 }  // namespace

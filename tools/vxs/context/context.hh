@@ -7,12 +7,12 @@
 #include <string_view>
 
 #include "store/base/result.hh"
-#include "store/history/format/stale_paths.hh"
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/repository.hh"
 #include "store/history/reader/revision.hh"
 #include "store/history/reader/tree_view.hh"
 #include "store/history/reader/vm.hh"
+#include "tools/vxs/context/limits.hh"
 #include "tools/vxs/context/location.hh"
 #include "tools/vxs/context/suggested_command.hh"
 #include "tools/vxs/output/errors.hh"
@@ -22,11 +22,13 @@ namespace vxs::tools {
 
 namespace reader = store::reader;
 
-/// The global options, the output stream and the source. All must outlive the context.
+/// The global options, the output stream, the source and the limits of the answer. All must outlive
+/// the context.
 struct Context {
   const CommonOptions& common;
   Output& out;
   Source& source;
+  Limits& limits;
   [[nodiscard]] bool json() const noexcept { return common.json; }
 };
 
@@ -35,29 +37,19 @@ struct Context {
     const std::string& path, reader::Repository::Index index = reader::Repository::Index::kIgnored);
 
 /// Opens the history repository after waiting for the daemon to publish all acknowledged changes
-/// (see history_sync.hh). Prints a warning on stderr if recent changes may be missing.
-/// Sets `*is_current` if a running daemon confirmed that none are. Otherwise, parsing a time after
-/// the end of the history prints a note on stderr.
+/// (see history_sync.hh), and connects it to `context.limits`. Sets `*is_current` if a running
+/// daemon confirmed that no change is missing.
 [[nodiscard]] Result<reader::Repository> open_history(const Context& context,
                                                       bool* is_current = nullptr);
 
 /// Like open_history(), for a command that modifies something. An ambiguous time is then an error
-/// (kRejected) instead of a note.
+/// (kRejected) instead of a limit.
 [[nodiscard]] Result<reader::Repository> open_history_for_update(const Context& context);
 
-/// Resolves a revision (REV), including a pin name, to a commit.
+/// Resolves a revision (REV), including a pin name, to a commit. For the revision that an answer is
+/// about, use select_moment() instead.
 [[nodiscard]] Result<store::ObjectId> find_revision(const reader::Repository& repository,
                                                     std::string_view revision);
-/// Prints a note on stderr if the revision `text`, which resolved to `commit`, is a sequence number
-/// inside a squashed commit. Such a record has no tree of its own, so the caller shows the tree of
-/// a later record. Likewise for a time, unless the commit holds only the changes of one guest.
-[[nodiscard]] Result<void> warn_if_squashed(const CommonOptions& common,
-                                            const reader::Repository& repository,
-                                            const store::ObjectId& commit, std::string_view text);
-/// Prints a warning if `tree` may lack changes to `path` or its descendants, because a guest was
-/// over its history quota. Returns all stale paths of the tree.
-[[nodiscard]] Result<store::StalePaths> warn_if_stale(const reader::TreeView& tree,
-                                                      const std::string& path);
 /// Resolves a VM argument at HEAD. See store/history/reader/vm.hh for the syntax and the errors.
 [[nodiscard]] Result<reader::DomainInstance> find_vm(const reader::Repository& repository,
                                                      std::string_view text,

@@ -16,6 +16,7 @@
 
 #include "daemon/client/query/queries.hh"
 #include "store/base/result.hh"
+#include "store/base/shell_text.hh"
 #include "store/base/text.hh"
 
 namespace vxs::tools {
@@ -70,9 +71,11 @@ Result<bool> sync_history(const std::string& repository, const std::string& sock
     if (history_seq >= target_seq && !awaits_first_commit(repository, status)) return true;
     const auto state = status.history_state.value_or(client::HistoryState::kUnknown);
     if (state != client::HistoryState::kOk) {
-      return with_hint(io_error(fmt::format("the history is {} at #{}, but the store is at #{}",
-                                            to_text(state), history_seq, target_seq)),
-                       "see the daemon's log");
+      return with_hint(
+          io_error(fmt::format("the history is {} at #{}, but the store is at #{}", to_text(state),
+                               history_seq, target_seq)),
+          fmt::format("run 'vxs status' for the cause, or use '-R {}' for the present tree",
+                      shell_word(socket)));
     }
     if (Clock::now() >= deadline) {
       return io_error(fmt::format("the history is still at #{}, but the store is at #{}",

@@ -23,18 +23,15 @@
 #include "store/base/env.hh"
 #include "store/base/error_text.hh"
 #include "store/base/numbers.hh"
-#include "store/base/plural.hh"
 #include "store/base/read_text.hh"
 #include "store/base/shell_text.hh"
 #include "store/base/text.hh"
 #include "store/history/format/expiry.hh"
-#include "store/history/format/message_parts.hh"
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/repository.hh"
-#include "store/history/reader/tree_view.hh"
-#include "store/history/reader/vm.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/history_sync.hh"
+#include "tools/vxs/conversion/log_coverage.hh"
 #include "tools/vxs/conversion/running_daemon.hh"
 #include "tools/vxs/output/errors.hh"
 #include "tools/vxs/output/permission.hh"
@@ -143,23 +140,6 @@ bool is_absent_history(const std::string& directory) {
   const fs::file_type type = fs::symlink_status(directory, error).type();
   return error.value() == ENOENT ||
          (type == fs::file_type::directory && fs::is_empty(directory, error));
-}
-
-/// Returns "2 running VMs (db1, web1)" for the guests that `logged` does not name, or "".
-std::string describe_omitted_guests(const store::reader::TreeView& logged,
-                                    const std::string& socket) {
-  constexpr std::size_t kMaxNames = 5;
-  const auto guests = list_present_guests(socket);
-  if (!guests) return {};
-  std::size_t count = 0;
-  std::string names;
-  for (const auto& [domid, name] : *guests) {
-    if (!store::reader::vm_name_in(logged, domid).empty()) continue;
-    if (++count <= kMaxNames) names += (count == 1 ? "" : ", ") + store::format_vm_name(name);
-  }
-  if (count == 0) return {};
-  return fmt::format("{} ({}{})", plural(count, "running VM"), names,
-                     count > kMaxNames ? ", ..." : "");
 }
 
 }  // namespace
@@ -275,12 +255,21 @@ Result<std::string> Source::selected_repository() {
 }
 
 Result<Conversion> Source::convert_best_stock_source(const std::string& socket) const {
+  const auto guests_before = list_present_guests(socket);
   Conversion conversion = VXS_TRY(convert_stock_daemon(socket, common_.config));
   const auto log = VXS_TRY(store::reader::Repository::open(conversion.repository));
   const auto head_id = VXS_TRY(log.main_head());
   const auto head = VXS_TRY(store::reader::read_commit(log, head_id));
   if (!head.source().has_times()) return conversion;
-  const std::string omitted = describe_omitted_guests({log, head.tree}, socket);
+  const auto guests = list_present_guests(socket);
+  LogCoverage coverage;
+  if (guests && guests_before)
+    coverage = VXS_TRY(compare_guests(log, head, *guests_before, *guests));
+  if (!coverage.contradiction.empty()) {
+    return convert_present_tree(socket, "the access log has stopped: " + coverage.contradiction,
+                                common_.config);
+  }
+  const std::string& omitted = coverage.omitted;
   if (is_in_log_ && (head.source().is_excerpt() || !omitted.empty()) && !is_in_log_(log)) {
     auto tree = convert_present_tree(
         socket, fmt::format("the access log does not cover '{}'", required_operand_),

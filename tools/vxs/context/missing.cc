@@ -6,7 +6,6 @@
 #include "store/base/plural.hh"
 #include "store/history/format/report_marks.hh"
 #include "store/history/reader/commit.hh"
-#include "tools/vxs/output/missing_json.hh"
 
 namespace vxs::tools {
 namespace {
@@ -28,13 +27,12 @@ std::vector<std::string> describe_ranges(std::span<const reader::MissingRange> r
 }  // namespace
 
 void note_missing(Context& context, std::span<const reader::MissingRange> ranges) {
+  constexpr auto kKind = Limit::Kind::kMissingChanges;
   if (!context.json()) {
-    context.out.flush();
-    if (!context.out.is_open()) return;
-    for (const std::string& line : describe_ranges(ranges)) print_error("note: " + line);
+    for (const std::string& line : describe_ranges(ranges)) context.limits.add({kKind, line});
     return;
   }
-  for (const reader::MissingRange& range : ranges) context.out.write(missing_json_line(range));
+  for (const auto& range : ranges) context.limits.add({kKind, range.describe(), "", range});
 }
 
 void append_missing(std::string& message, std::span<const reader::MissingRange> ranges) {
@@ -65,11 +63,16 @@ bool is_report(const reader::Repository& repository) {
   return head && store::is_report(head->message.boot_id);
 }
 
-std::string describe_absent_node(const reader::Repository& repository, const std::string& path) {
-  if (is_report(repository)) return path + " is not in this report";
-  const auto source = reader::history_source(repository);
-  if (!source || !source->is_excerpt()) return path + " does not exist";
-  return path + (source->has_times() ? " is not in this log" : " is not in this dump");
+tl::unexpected<Error> absent_node(const reader::Repository& repository, const std::string& path,
+                                  const std::string& when) {
+  const std::string hint = vm_path_hint(repository, path);
+  const auto source = reader::history_source(repository).value_or(store::HistorySource());
+  const bool is_filtered = is_report(repository);
+  if (!is_filtered && !source.is_excerpt()) return not_found(path + " does not exist" + when, hint);
+  const char* const name = is_filtered ? "report" : source.has_times() ? "log" : "dump";
+  return reader::missing_moment(
+      path + " is not in this " + name + when,
+      hint.empty() ? "query the host itself, or the complete output of 'xenstore-ls -fp'" : hint);
 }
 
 }  // namespace vxs::tools

@@ -13,7 +13,7 @@ namespace vxs::tools {
 /// Ends the message for an empty result if the source is a dump or the present tree.
 inline constexpr const char* kNoPastSuffix = "; the source has no past";
 
-/// Prints notes on stderr or, with --json, one object per range. Call it after the results.
+/// Adds a limit for each range. Text describes only the newest ones. Call it after the results.
 void note_missing(Context& context, std::span<const reader::MissingRange> ranges);
 
 /// Does the same for each missing range of `main` within the bounds of `query`. Errors: kIo.
@@ -32,9 +32,9 @@ void append_missing(std::string& message, std::span<const reader::MissingRange> 
 /// Returns true if `vxs report` wrote the history, which may therefore lack nodes that existed.
 [[nodiscard]] bool is_report(const reader::Repository& repository);
 
-/// Returns "PATH does not exist" or, for a partial source, a text such as "PATH is not in this
-/// log".
-[[nodiscard]] std::string describe_absent_node(const reader::Repository& repository,
-                                               const std::string& path);
+/// Returns the kNotFound error "PATH does not exist", followed by `when`. A partial source lacks
+/// the evidence for that, so it gives a missing_moment() such as "PATH is not in this log".
+[[nodiscard]] tl::unexpected<Error> absent_node(const reader::Repository& repository,
+                                                const std::string& path, const std::string& when);
 
 }  // namespace vxs::tools

@@ -35,11 +35,13 @@ Result<std::optional<reader::CommitHead>> find_removal(const reader::Repository&
   return removal;
 }
 
-Result<std::optional<PastNode>> read_past_node(const reader::Repository& repository,
-                                               const store::ObjectId& commit,
-                                               const ResolvedPath& target) {
+Result<std::optional<PastNode>> read_past_node(const Context& context,
+                                               const reader::Repository& repository,
+                                               const Moment& moment, const ResolvedPath& target,
+                                               Extent extent) {
+  const store::ObjectId& commit = moment.commit;
   const auto tree = VXS_TRY(tree_at(repository, commit, target));
-  auto stale = VXS_TRY(warn_if_stale(tree, target.path));
+  auto stale = VXS_TRY(check_nodes(context, moment, tree, target.path, extent));
   const auto node = VXS_TRY(tree.find(target.path));
   if (!node) return std::nullopt;
   return PastNode{commit, tree, target.path, *node, std::move(stale)};
@@ -63,23 +65,24 @@ void require_node(const Context& context, const std::string& path) {
 }
 
 Result<PastNode> find_past_node(const Context& context, const reader::Repository& repository,
-                                const std::string& path, const std::string& revision,
+                                const std::string& path, const std::string& revision, Extent extent,
                                 IfDestroyed if_destroyed) {
-  const auto commit = VXS_TRY(find_revision(repository, revision.empty() ? "HEAD" : revision));
-  VXS_TRY(warn_if_squashed(context.common, repository, commit, revision));
-  const auto target = VXS_TRY(resolve_path(repository, commit, path));
-  auto node = VXS_TRY(read_past_node(repository, commit, target));
+  const Moment moment = VXS_TRY(select_moment(context, repository, revision));
+  const auto target = VXS_TRY(resolve_path(repository, moment.commit, path));
+  auto node = VXS_TRY(read_past_node(context, repository, moment, target, extent));
   if (node) return *std::move(node);
-  const std::string message =
-      describe_absent_node(repository, path) + (revision.empty() ? "" : " at revision " + revision);
-  const auto removal = VXS_TRY(find_removal(repository, commit, target));
-  if (!removal) return not_found(message, vm_path_hint(repository, path));
+  const std::string when = revision.empty() ? "" : " at revision " + revision;
+  const auto removal = VXS_TRY(find_removal(repository, moment.commit, target));
+  if (!removal) return absent_node(repository, path, when);
   const Seq last_seq = VXS_TRY(reader::read_commit_head(repository, removal->first_parent)).seq;
   const bool is_destroyed = target.vm.to_seq != ~Seq{0};
   if (is_destroyed && revision.empty() && if_destroyed == IfDestroyed::kUseLastState) {
-    print_error(fmt::format(
-        "note: the VM has been destroyed; showing {} at #{}, before its removal", path, last_seq));
-    auto last = VXS_TRY(read_past_node(repository, removal->first_parent, target));
+    context.limits.add(
+        {Limit::Kind::kSource,
+         fmt::format("the VM has been destroyed; showing {} at #{}, before its removal", path,
+                     last_seq)});
+    const Moment before{{}, removal->first_parent};
+    auto last = VXS_TRY(read_past_node(context, repository, before, target, extent));
     if (last) return *std::move(last);
   }
   // The name may select another VM at the end of the history.
@@ -87,7 +90,7 @@ Result<PastNode> find_past_node(const Context& context, const reader::Repository
   if (target.vm.from_seq != 0)
     operand.replace(0, xen::domain_path(target.vm.domid).size(),
                     instance_operand(target.vm.domid, last_seq) + ':');
-  return not_found(fmt::format("{}: it has been removed", message),
+  return not_found(fmt::format("{} does not exist{}: it has been removed", path, when),
                    fmt::format("use '--at {}' for its last state, or run 'vxs log {}'", last_seq,
                                shell_word(operand)));
 }

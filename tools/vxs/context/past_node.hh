@@ -5,7 +5,7 @@
 #include <string>
 
 #include "store/base/result.hh"
-#include "tools/vxs/context/context.hh"
+#include "tools/vxs/context/moment.hh"
 
 namespace vxs::tools {
 
@@ -21,12 +21,13 @@ struct PastNode {
 /// The treatment of a path that names a destroyed VM, if no revision was given.
 enum class IfDestroyed : std::uint8_t { kFail, kUseLastState };
 
-/// Finds the PATH argument `path` at `revision`, or at HEAD if that is empty. Prints a note on
-/// stderr if the tree is stale or belongs to another revision. Errors: kNotFound, which names the
-/// last revision of a removed node; those of find_revision() and resolve_path().
+/// Finds the PATH argument `path` at `revision`, or at present if that is empty. The answer depends
+/// on `extent`; see check_nodes(). Errors: kNotFound, which names the last revision of a removed
+/// node; those of select_moment() and resolve_path().
 [[nodiscard]] Result<PastNode> find_past_node(const Context& context,
                                               const reader::Repository& repository,
                                               const std::string& path, const std::string& revision,
+                                              Extent extent,
                                               IfDestroyed if_destroyed = IfDestroyed::kFail);
 
 /// Prefers the present tree to an access log that lacks the PATH argument. See Source::require().

@@ -17,7 +17,7 @@ struct Since {
   Seq seq = 0;                          ///< select changes with a higher sequence number
 };
 /// Parses the argument of --since. An empty `text` selects all changes. Fails with the same errors
-/// as find_revision().
+/// as find_revision(), and with kInvalid for a time in the future.
 [[nodiscard]] Result<Since> parse_since(const reader::Repository& repository,
                                         const std::string& text);
 

@@ -25,6 +25,12 @@ enum class Subject : std::uint8_t {
   kPool,      ///< This host's pool.
 };
 
+/// What a command's success claims. This decides which limits change its status (limits.hh).
+enum class Claim : std::uint8_t {
+  kState,      ///< The store or a VM was in this state.
+  kOwnStatus,  ///< The command has listed records or done its work. No limit changes its status.
+};
+
 /// The default is the most restrictive, so a command that declares nothing refuses --repository.
 struct Needs {
   Subject subject = Subject::kHost;
@@ -32,6 +38,13 @@ struct Needs {
   bool redacts = false;
   /// A log, a dump or the daemon's present tree may stand in for the history.
   bool converts = false;
+  Claim claim = Claim::kState;
+
+  [[nodiscard]] constexpr Needs claiming(Claim weaker) const noexcept {
+    Needs needs = *this;
+    needs.claim = weaker;
+    return needs;
+  }
 };
 inline constexpr Needs kReadsOperands{Subject::kOperands, false};
 inline constexpr Needs kReadsHistory{Subject::kHistory, false, false, true};

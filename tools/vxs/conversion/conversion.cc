@@ -44,7 +44,7 @@ Result<Conversion> write_temporary_history(
   if (conversion) return conversion;
   if (const int code = conversion.error().code; code == ENOSPC || code == EDQUOT) {
     return with_hint(io_error("cannot write a temporary history: too little free space", code),
-                     kTemporarySpaceHint);
+                     "set TMPDIR to a directory with more space");
   }
   conversion.error().kind = Error::Kind::kIo;
   return conversion;
@@ -98,11 +98,12 @@ Result<Conversion> convert_file(const std::string& path, const std::string& conf
         is_excerpt = result && result->source.is_excerpt();
         if (result) return describe_files(path, files, *result, warnings);
         if (result.error().kind != Error::Kind::kRejected) return tl::unexpected(result.error());
-        return with_hint(result.error(),
-                         ingest::detect_format(files.inputs.front().text)
-                             ? "use 'vxs ingest', which has more options"
-                             : "-R also reads a history or a report; unpack an archive first, and "
-                               "clone a bundle with 'git clone --mirror FILE'");
+        const ingest::Input& input = files.inputs.front();
+        if (ingest::detect_format(input.text))
+          return with_hint(result.error(), "use 'vxs ingest', which has more options");
+        if (input.text.starts_with("# v") && input.text.find(" git bundle\n") == 4)
+          return with_hint(result.error(), "clone a bundle with 'git clone --mirror FILE'");
+        return tl::unexpected(result.error());
       });
   if (conversion) conversion->is_excerpt = is_excerpt;
   return conversion;

@@ -1,6 +1,8 @@
 #include "tools/vxs/conversion/log_files.hh"
 
 #include <algorithm>
+#include <array>
+#include <cerrno>
 #include <cstdint>
 #include <filesystem>
 #include <map>
@@ -8,37 +10,18 @@
 #include <string_view>
 #include <utility>
 
-#include "store/base/numbers.hh"
 #include "tools/vxs/ingest/ingest.hh"
+#include "tools/vxs/ingest/refusal_cause.hh"
+#include "tools/vxs/ingest/rotated_name.hh"
 
 namespace vxs::tools {
 namespace {
 
 /// Five times a full set of oxenstored's own files. A syslog can keep gigabytes.
 constexpr std::size_t kMaxLogSetBytes = std::size_t{128} << 20U;
-/// The age of a file with a date is this number minus the date, so it exceeds any other age.
-constexpr std::uint64_t kDatedAge = 1'000'000'000'000;
 
-struct RotatedName {
-  std::string log;        ///< The name of the current file.
-  std::uint64_t age = 0;  ///< 0 for the current file, and greater for older ones.
-};
-
-RotatedName parse_rotated_name(std::string_view name) {
-  for (const std::string_view suffix : {".gz", ".xz", ".bz2", ".zst"}) {
-    if (name.ends_with(suffix)) name.remove_suffix(suffix.size());
-  }
-  const std::size_t mark = name.find_last_of(".-");
-  if (mark == std::string_view::npos) return {std::string(name)};
-  const std::string_view digits = name.substr(mark + 1);
-  const auto number = parse_integer<std::uint32_t>(digits);
-  const bool is_dated = name[mark] == '-';
-  if (!number || (is_dated && digits.size() != 8 && digits.size() != 10))
-    return {std::string(name)};
-  // savelog(8) counts from 0.
-  return {std::string(name.substr(0, mark)),
-          is_dated ? kDatedAge - *number : std::uint64_t{*number} + 1};
-}
+using ingest::parse_rotated_name;
+using ingest::RotatedName;
 
 /// Returns the paths by age.
 Result<std::map<std::uint64_t, std::string>> list_older_files(const std::filesystem::path& path) {
@@ -80,7 +63,11 @@ Result<LogFiles> open_log_files(const std::string& path, ingest::Warnings& warni
     warnings.add(name, reason);
     warnings.note(store::Caveat::kSkipped);
   };
-  MappedInput newest = VXS_TRY(MappedInput::open(path));
+  auto opened = MappedInput::open(path, kMaxLogSetBytes);
+  if (!opened && opened.error().code == EFBIG)
+    return with_hint(opened.error(),
+                     "convert it once with 'vxs ingest FILE', and query the result");
+  MappedInput newest = VXS_TRY(std::move(opened));
   const bool is_empty = newest.text().empty();  // It has just been rotated.
   auto format = ingest::detect_format(newest.text());
   add(path == "-" ? "standard input" : path, std::move(newest));
@@ -95,11 +82,11 @@ Result<LogFiles> open_log_files(const std::string& path, ingest::Warnings& warni
   }
   std::uint64_t previous_age = std::max<std::uint64_t>(parse_rotated_name(path).age, 1);
   for (const auto& [age, name] : *older) {
-    files.omits_oldest = total_bytes > kMaxLogSetBytes;
+    auto file = MappedInput::open(name, kMaxLogSetBytes - total_bytes);
+    files.omits_oldest = !file && file.error().code == EFBIG;
     if (files.omits_oldest) break;
-    if (age > std::exchange(previous_age, age) + 1 && age < kDatedAge / 2)
+    if (age > std::exchange(previous_age, age) + 1 && age < ingest::kDatedAge / 2)
       skip(name, "the file that follows it is missing");
-    auto file = MappedInput::open(name);
     if (file && file->text().empty()) continue;
     if (const auto advice = file ? ingest::unpacking_advice(file->text()) : ""; !advice.empty()) {
       skip(name, "skipped this file, which is " + std::string(advice));
@@ -116,6 +103,32 @@ Result<LogFiles> open_log_files(const std::string& path, ingest::Warnings& warni
   }
   if (is_empty && files.inputs.size() > 1) files.inputs.erase(files.inputs.begin());
   return files;
+}
+
+std::string find_source_below(const std::string& directory) {
+  namespace fs = std::filesystem;
+  constexpr int kMaxDepth = 5, kMaxEntries = 50'000;
+  constexpr std::array<std::string_view, 4> kBestFirst{"history.git", "xenstored-access.log",
+                                                       "xenstored-trace.log", "xenstore-ls"};
+  std::string best;
+  std::pair<std::size_t, std::size_t> best_rank{kBestFirst.size(), 0};
+  std::error_code error, ignored;
+  fs::recursive_directory_iterator entry(directory, fs::directory_options::skip_permission_denied,
+                                         error);
+  for (int count = 0; !error && entry != fs::end(entry) && count < kMaxEntries;
+       entry.increment(error), ++count) {
+    const std::string name = entry->path().filename();
+    const auto* const kind = std::ranges::find_if(
+        kBestFirst, [&](std::string_view start) { return name.starts_with(start); });
+    if (entry.depth() == kMaxDepth || kind != kBestFirst.end()) entry.disable_recursion_pending();
+    // The current file of a log has the shortest name.
+    const std::pair rank(static_cast<std::size_t>(kind - kBestFirst.begin()), name.size());
+    if (rank >= best_rank || (entry->is_regular_file(ignored) && entry->file_size(ignored) == 0))
+      continue;
+    best_rank = rank;
+    best = entry->path();
+  }
+  return best;
 }
 
 }  // namespace vxs::tools

@@ -17,7 +17,11 @@ struct LogFiles {
 };
 
 /// Opens `path`, which may be "-". Unless it is a dump, also opens the older files of its set:
-/// LOG.1, LOG.2.gz or LOG-20270104.gz. An unusable one only adds to `warnings`. Errors: kIo.
+/// LOG.1, LOG.2.gz or LOG-20270104.gz. An unusable one only adds to `warnings`. The files have at
+/// most 128 MiB of text together. Errors: kIo, also if `path` alone has more.
 [[nodiscard]] Result<LogFiles> open_log_files(const std::string& path, ingest::Warnings& warnings);
+
+/// Returns the best file for -R in a directory such as that of xen-bugtool or sosreport, or "".
+[[nodiscard]] std::string find_source_below(const std::string& directory);
 
 }  // namespace vxs::tools

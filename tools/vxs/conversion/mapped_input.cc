@@ -10,9 +10,9 @@
 #include <cerrno>
 #include <cstdint>
 #include <cstdlib>
-#include <filesystem>
 #include <memory>
 
+#include "store/base/byte_size.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/subprocess.hh"
 #include "tools/vxs/output/errors.hh"
@@ -20,30 +20,23 @@
 namespace vxs::tools {
 namespace {
 
-constexpr std::uint64_t kMaxExpandedBytes = std::uint64_t{4} << 30U;
-
-/// Files in /proc have a size of 0, and standard input may have been partly read.
-bool can_map_directly(int fd, const struct stat& status) {
-  std::array<char, 2> magic{};
-  return S_ISREG(status.st_mode) && status.st_size != 0 && ::lseek(fd, 0, SEEK_CUR) == 0 &&
-         ::pread(fd, magic.data(), magic.size(), 0) >= 0 &&
-         std::string_view(magic.data(), magic.size()) != "\x1F\x8B";
+tl::unexpected<Error> too_large(const std::string& name, std::uint64_t max_bytes) {
+  return io_error("cannot read " + name + ": it exceeds " + format_size(max_bytes), EFBIG);
 }
 
-Result<Descriptor> open_unnamed_file() {
-  std::error_code error;
-  const std::filesystem::path directory = std::filesystem::temp_directory_path(error);
-  if (error) return os_error("cannot find a directory for temporary files", error.value());
-  std::string path = directory / "vxs-XXXXXX";
-  Descriptor file(::mkostemp(path.data(), O_CLOEXEC));
-  if (!file) return os_error("cannot create a file in", directory.string(), errno);
-  (void)::unlink(path.c_str());
+Result<Descriptor> open_unnamed_file(const std::string& directory) {
+  std::string path = directory + "/vxs-XXXXXX";
+  Descriptor file(directory.empty() ? ::memfd_create("input", MFD_CLOEXEC)
+                                    : ::mkostemp(path.data(), O_CLOEXEC));
+  if (!file) return os_error("cannot create a file in", directory, errno);
+  if (!directory.empty()) (void)::unlink(path.c_str());
   return file;
 }
 
 /// Returns a copy of `source`, decompressed if it is gzipped.
-Result<Descriptor> expand_input(Descriptor source, const std::string& name) {
-  Descriptor copy = VXS_TRY(open_unnamed_file());
+Result<Descriptor> expand_input(Descriptor source, const std::string& name, std::uint64_t max_bytes,
+                                const std::string& directory) {
+  Descriptor copy = VXS_TRY(open_unnamed_file(directory));
   const auto close = [](gzFile file) { (void)::gzclose(file); };
   const std::unique_ptr<gzFile_s, decltype(close)> file(::gzdopen(source.get(), "r"), close);
   if (!file) return os_error("cannot read", name, ENOMEM);
@@ -54,10 +47,9 @@ Result<Descriptor> expand_input(Descriptor source, const std::string& name) {
     if (count <= 0) break;
     const std::string_view bytes(chunk.data(), static_cast<std::size_t>(count));
     total += bytes.size();
-    if (total > kMaxExpandedBytes) return io_error("cannot read " + name + ": it exceeds 4 GiB");
+    if (total > max_bytes) return too_large(name, max_bytes);
     if (const auto written = write_fully(copy.get(), bytes); !written)
-      return with_hint(os_error("cannot write a temporary copy of", name, written.error()),
-                       kTemporarySpaceHint);
+      return os_error("cannot write a temporary copy of", name, written.error());
   }
   const int read_errno = errno;
   int code = Z_OK;
@@ -69,16 +61,16 @@ Result<Descriptor> expand_input(Descriptor source, const std::string& name) {
 
 }  // namespace
 
-Result<MappedInput> MappedInput::open(const std::string& path) {
+Result<MappedInput> MappedInput::open(const std::string& path, std::uint64_t max_bytes,
+                                      const std::string& directory) {
   const std::string name = path == "-" ? "standard input" : path;
   Descriptor file(path == "-" ? ::fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
                               : ::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   struct stat status {};
   if (!file || ::fstat(file.get(), &status) != 0) return os_error("cannot read", name, errno);
-  if (!can_map_directly(file.get(), status)) {
-    file = VXS_TRY(expand_input(std::move(file), name));
-    if (::fstat(file.get(), &status) != 0) return os_error("cannot read", name, errno);
-  }
+  if (std::cmp_greater(status.st_size, max_bytes)) return too_large(name, max_bytes);
+  file = VXS_TRY(expand_input(std::move(file), name, max_bytes, directory));
+  if (::fstat(file.get(), &status) != 0) return os_error("cannot read", name, errno);
   const auto size = static_cast<std::size_t>(status.st_size);
   if (size == 0) return MappedInput(std::string_view());
   void* address = ::mmap(nullptr, size, PROT_READ, MAP_PRIVATE, file.get(), 0);

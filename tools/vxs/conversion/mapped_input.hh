@@ -1,6 +1,8 @@
-// Makes the contents of a large file available as one string without reading it into memory.
+// Makes a private copy of a file available as one string. A log can grow or be truncated while it
+// is read, and a mapping of the original would then cause SIGBUS.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -9,15 +11,14 @@
 
 namespace vxs::tools {
 
-inline constexpr const char* kTemporarySpaceHint = "set TMPDIR to a directory with more space";
-
-/// A read-only mapping. Move-only. Truncating the file while it is mapped causes SIGBUS.
+/// A read-only mapping. Move-only.
 class MappedInput {
  public:
-  /// `path` may be "-" for standard input. A pipe or a gzipped file is first expanded into an
-  /// unnamed file in $TMPDIR, up to 4 GiB. Truncated gzip data gives a warning on stderr and the
-  /// readable part. Errors: kIo.
-  [[nodiscard]] static Result<MappedInput> open(const std::string& path);
+  /// Copies `path`, which may be gzipped or "-" for standard input, into an unnamed file in
+  /// `directory`, or into memory if that is empty. Truncated gzip data gives a warning on stderr
+  /// and the readable part. Errors: kIo, with the code EFBIG if the text exceeds `max_bytes`.
+  [[nodiscard]] static Result<MappedInput> open(const std::string& path, std::uint64_t max_bytes,
+                                                const std::string& directory = "");
 
   MappedInput(MappedInput&& other) noexcept : text_(std::exchange(other.text_, {})) {}
   MappedInput& operator=(MappedInput&&) = delete;

@@ -214,6 +214,8 @@ Result<std::optional<std::string>> find_current_access_log(const std::string& so
   if (started > now) started = now - std::chrono::minutes(1);
   if (fs::last_write_time(log, ignored) < started)
     return not_found(log + " has not been written since oxenstored started");
+  if (const fs::space_info space = fs::space(log, ignored); space.free == 0 && space.capacity != 0)
+    return not_found("the filesystem of " + log + " is full, so the log has stopped");
   return std::optional(std::move(log));
 }
 

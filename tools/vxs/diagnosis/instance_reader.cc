@@ -240,7 +240,8 @@ class InstanceReader {
   }
 
   void note_source(const HistoryCommit& first) {
-    const store::HistorySource source = first.source();
+    source_ = first.source();
+    const store::HistorySource& source = source_;
     history_.has_times = source.has_times();
     history_.has_shutdown_events = !source.is_ingested();
     const bool is_created = std::ranges::any_of(first.message.requests, [&](const auto& request) {
@@ -462,6 +463,12 @@ class InstanceReader {
   void add_change(Record& record, NodeChange change) {
     const NodeRole role = diagnosis::classify_node(change.path);
     const bool is_by_toolstack = record.stamp.actor.domid != domid_ || domid_ == 0;
+    // Without the whole link, the other end of the device is unknown.
+    if (source_.may_have_cut(change.value) && role.kind == NodeRole::Kind::kFrontend &&
+        role.key == "backend" && is_by_toolstack && !std::exchange(history_.is_filtered, true)) {
+      history_.is_partial = true;
+      history_.scope += "; the path of a backend is cut";
+    }
     if (role.kind == NodeRole::Kind::kFrontend && role.key == "backend" && is_by_toolstack) {
       const NodeRole backend = diagnosis::classify_node(change.value);
       if (backend.kind == NodeRole::Kind::kBackend && backend.domid == domid_ &&
@@ -548,6 +555,7 @@ class InstanceReader {
   const InstanceLocation& location_;
   DomId domid_;
   std::string domain_path_;
+  store::HistorySource source_;
   ObjectId newest_tree_;  ///< Of the whole history.
   RecordedInstance instance_;
   diagnosis::InstanceHistory history_;

@@ -17,10 +17,10 @@
 #include "store/xen/paths.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/history_sync.hh"
+#include "tools/vxs/context/moment.hh"
 #include "tools/vxs/context/suggested_command.hh"
 #include "tools/vxs/conversion/running_daemon.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
-#include "tools/vxs/output/errors.hh"
 
 namespace vxs::tools {
 namespace {
@@ -113,20 +113,33 @@ Result<Investigator> Investigator::open(const Context& context,
   const std::int64_t now_us = unix_time_us();
   const auto at_end = [&] {
     const auto live = is_current ? find_live_domains(context) : LiveDomains();
-    if (is_saved) return Investigator(common, repository, newest, end_us, live);
-    if (is_current) return Investigator(common, repository, newest, std::max(end_us, now_us), live);
-    repository.report_end(end_us);
-    return Investigator(common, repository, newest, end_us);
+    const bool is_now = is_current && !is_saved;
+    return Investigator(common, repository, newest, is_now ? std::max(end_us, now_us) : end_us,
+                        live);
   };
   if (revision.empty()) return at_end();
-  const auto parsed = VXS_TRY(reader::parse_revision(repository, revision));
-  const auto id = VXS_TRY(reader::resolve_revision(repository, parsed));
-  const auto head = VXS_TRY(reader::read_commit_head(repository, id));
+  const Moment moment = VXS_TRY(select_moment(context, repository, revision));
+  check_requests(context, moment, [](const store::RequestTrailer& request) {
+    using Kind = diagnosis::NodeRole::Kind;
+    const Kind kind = diagnosis::classify_node(request.path).kind;
+    return kind != Kind::kNone && kind != Kind::kGuestAgent;
+  });
+  VXS_TRY(check_host_was_up(context, repository, moment));
+  const reader::Revision& parsed = moment.revision;
+  const auto head = VXS_TRY(reader::read_commit_head(repository, moment.commit));
   const bool is_time = parsed.kind == reader::Revision::Kind::kTime;
-  const bool is_unrecorded = is_time && parsed.from_us > end_us && !is_current;
-  if (parsed.kind == reader::Revision::Kind::kHead || (is_unrecorded && !is_saved)) return at_end();
+  // Silence after the last known moment is no evidence.
+  const bool is_unrecorded = is_time && parsed.from_us > std::max(end_us, is_current ? now_us : 0);
+  if (parsed.kind == reader::Revision::Kind::kHead || is_unrecorded) return at_end();
   const std::int64_t head_us = VXS_TRY(reader::time_reached(repository, head));
-  return Investigator(common, repository, head, std::max(head_us, is_time ? parsed.from_us : 0));
+  const bool is_known = is_time && context.limits.decisive() == nullptr;
+  return Investigator(common, repository, head, std::max(head_us, is_known ? parsed.from_us : 0));
+}
+
+Result<std::vector<reader::MissingRange>> Investigator::missing(reader::ChainQuery query) const {
+  query.up_to_seq = head_.seq;
+  const auto newest = VXS_TRY(repository_->main_head());
+  return reader::find_missing(*repository_, newest, query);
 }
 
 Result<Instance> Investigator::find(const std::string& vm) const {
@@ -253,7 +266,8 @@ void require_vm(const Context& context, std::string& vm) {
     if (found.error().kind != Error::Kind::kNotFound) return true;
     const auto label = investigator ? find_unnamed_failure(context, *investigator, vm) : "";
     if (label.empty()) return false;
-    print_error(fmt::format("note: the access log has '{}' only as {}", vm, label));
+    context.limits.add(
+        {Limit::Kind::kSource, fmt::format("the access log has '{}' only as {}", vm, label)});
     vm = label;
     return true;
   });

@@ -55,8 +55,7 @@ class Investigator {
  public:
   /// An empty `revision` selects the present if `is_current` (see open_history()), and otherwise
   /// the end of the history or copy, because later silence is no evidence. The options and
-  /// `repository` must outlive the result. Also returns the errors of parse_revision() and
-  /// resolve_revision().
+  /// `repository` must outlive the result. Also returns the errors of select_moment().
   [[nodiscard]] static Result<Investigator> open(const Context& context,
                                                  const store::reader::Repository& repository,
                                                  bool is_current, const std::string& revision = "");
@@ -66,6 +65,10 @@ class Investigator {
   [[nodiscard]] std::int64_t now_us() const noexcept { return now_us_; }
   /// Empty unless the revision is the present.
   [[nodiscard]] const std::set<DomId>& zombies() const noexcept { return live_.zombies; }
+
+  /// Returns the missing ranges within the lower bounds of `query`, up to the revision.
+  [[nodiscard]] Result<std::vector<store::reader::MissingRange>> missing(
+      store::reader::ChainQuery query) const;
 
   /// Diagnoses the instance that a VM argument names. Also returns the errors of find_vm().
   [[nodiscard]] Result<Instance> find(const std::string& vm) const;

@@ -27,6 +27,7 @@ class OrphanFinder {
 
   Result<std::vector<Orphan>> run() && {
     const auto domains = VXS_TRY(children(tree_, xen::kDomainsPath));
+    const auto source = VXS_TRY(reader::history_source(tree_.repository()));
     const bool knows_domains = std::ranges::any_of(domains, [&](const auto& domain) {
       return is_introduced(parse_integer<DomId>(domain.name).value_or(kDomIdInvalid));
     });
@@ -37,7 +38,9 @@ class OrphanFinder {
       const reader::TreeView home = subtree(domain.node);
       if (knows_domains && is_abandoned(*domid, home)) continue;
       domids_.insert(*domid);
-      vm_paths_.insert(value(home, "/vm"));
+      const std::string link = value(home, "/vm");
+      has_cut_link_ = has_cut_link_ || source.may_have_cut(link);
+      vm_paths_.insert(link);
     }
     pending_.push_back({xen::Area::kNone, "", tree_});
     for (; !pending_.empty(); pending_.pop_front()) {
@@ -89,7 +92,8 @@ class OrphanFinder {
   [[nodiscard]] bool has_owner(const xen::Place& place) const {
     if (place.domid) return place.domid == 0 || domids_.contains(*place.domid);
     // dom0 has no `vm` node that would link to its own directory.
-    return vm_paths_.contains(xen::vm_path(place.uuid)) || !xen::is_uuid(place.uuid) ||
+    return has_cut_link_ || vm_paths_.contains(xen::vm_path(place.uuid)) ||
+           !xen::is_uuid(place.uuid) ||
            place.uuid.find_first_not_of("0-") == std::string_view::npos ||
            value(tree_, xen::vm_path(place.uuid, "domains/0")) == xen::kDom0Path;
   }
@@ -127,6 +131,7 @@ class OrphanFinder {
   }
 
   const reader::TreeView& tree_;
+  bool has_cut_link_ = false;  ///< Any directory in /vm may be its target.
   std::set<DomId> domids_;
   std::set<std::string> vm_paths_;
   std::deque<Parent> pending_;  ///< Appending does not invalidate references.

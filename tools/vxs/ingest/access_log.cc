@@ -22,6 +22,7 @@ struct Message {
   bool is_syslog = false;
   bool is_from_daemon = true;
   std::string_view body;
+  std::string_view host{};  ///< Empty unless a syslog names it.
 };
 
 struct AccessRecord {
@@ -51,6 +52,8 @@ std::optional<Message> parse_bare_message(std::string_view text) {
     const std::size_t colon = text.find(": ");
     if (colon == std::string_view::npos) return std::nullopt;
     message.is_from_daemon = text.substr(0, colon).find("xenstored") != std::string_view::npos;
+    std::string_view sender = trim(text.substr(0, colon));
+    if (sender.find(' ') != std::string_view::npos) message.host = consume_until(sender, ' ');
     text.remove_prefix(colon + 1);
   }
   skip_spaces(text);
@@ -210,9 +213,11 @@ std::string_view unlogged_request(std::string_view error, TxId transaction) {
 /// Returns true if `payload` starts with a complete path to which the daemon always replies EINVAL.
 bool has_rejected_path(std::string_view payload) {
   constexpr std::size_t kMaxPathBytes = 1024;  // The limit on longer paths is configurable.
-  const std::size_t end = payload.find(' ');
-  return end <= kMaxPathBytes && !payload.starts_with('@') &&
-         !absolute_path(payload.substr(0, end), 0);
+  const std::string_view path = payload.substr(0, payload.find(' '));
+  const bool is_cut =
+      path.size() == payload.size() && (path.ends_with("..") || path.ends_with('/'));
+  return !is_cut && path.size() <= kMaxPathBytes && !path.starts_with('@') &&
+         !absolute_path(path, 0);
 }
 
 class AccessLogParser {
@@ -222,15 +227,15 @@ class AccessLogParser {
 
   void run() {
     if (!census_.is_unfiltered()) context_.warnings.note(store::Caveat::kFiltered);
-    Unwrapper unwrapper(context_.lines, is_message);
     while (const auto line = queue_.next_line()) {
       line_ = *line;
-      const auto message = parse_message(unwrapper.unwrap(line_, context_.lines));
+      const auto message = parse_message(line_.text);
       if (!message) {
         queue_.skip_unrecognised(line_);
       } else if (const auto record = parse_access_record(*message)) {
         queue_.begin_record(line_);
-        (void)context_.clock.convert(message->timestamp);
+        if (!is_first_host(message->host)) continue;
+        queue_.set_time(line_, message->timestamp);
         handle(*record);
       } else {
         handle_other(*message);
@@ -257,6 +262,25 @@ class AccessLogParser {
     std::optional<EventQueue::Id> end;
     std::string replayed_request, replayed_path;  // The last request of the replay.
   };
+
+  /// A central log has several hosts, whose domids overlap. A host has no name early in its boot,
+  /// and may log its name with or without the domain.
+  bool is_first_host(std::string_view host) {
+    if (host.find_first_not_of("0123456789.") != std::string_view::npos)
+      host = host.substr(0, host.find('.'));
+    if (host.empty() || host == "localhost") return true;
+    if (host_.empty()) host_ = host;
+    if (host == host_) return true;
+    if (!std::exchange(has_other_host_, true)) {
+      constexpr std::size_t kMaxName = 64;
+      context_.warnings.add_first(
+          line_, "read only the lines of " + host_.substr(0, kMaxName) + ", and not those of " +
+                     std::string(host.substr(0, kMaxName)) + " or any other host");
+      context_.warnings.note(store::Caveat::kFiltered);
+      context_.warnings.note(store::Caveat::kSeveralHosts);
+    }
+    return false;
+  }
 
   void handle_other(const Message& message) {
     // Other messages of the daemon can quote a guest.
@@ -325,6 +349,7 @@ class AccessLogParser {
     }
     if (!is_live_update_ && (client.socket == 1 || client.socket < last_socket_)) {
       clients_.clear();
+      if (client.socket != 1) queue_.confirm_order(false);
       push(Kind::kStart, {});
       last_socket_ = 0;
       if (client.socket != 1) queue_.push_gap(line_, "the start of the daemon is not in the log");
@@ -332,6 +357,7 @@ class AccessLogParser {
       queue_.push_gap(line_, "the log skips from connection A" + std::to_string(last_socket_) +
                                  " to A" + std::to_string(client.socket));
     }
+    queue_.confirm_order(is_live_update_ || client.socket == last_socket_ + 1);
     is_live_update_ = false;
     last_socket_ = client.socket;
     push(Kind::kDisconnect, client);  // A live update reuses the numbers.
@@ -435,6 +461,7 @@ class AccessLogParser {
       context_.warnings.add(line_, is_usable ? "the last line may be truncated"
                                              : "skipped the last line, which may be truncated");
       if (!is_usable) return std::nullopt;
+      data = trim(data);
     }
     // The daemon ends a line with ".." if it exceeds access-log-nb-chars. A value keeps the mark.
     const bool is_shortened = data.ends_with("..");
@@ -568,6 +595,8 @@ class AccessLogParser {
   LogContext& context_;
   EventQueue queue_;
   const AccessLogCensus census_;
+  std::string host_;
+  bool has_other_host_ = false;
   bool logs_reads_ = false;
   bool is_live_update_ = false;
   std::uint32_t last_socket_ = 0;
@@ -582,6 +611,8 @@ std::optional<Timestamp> access_log_timestamp(std::string_view line) {
   if (!message || !parse_access_record(*message)) return std::nullopt;
   return message->timestamp;
 }
+
+LineSyntax access_log_syntax() { return {.starts_record = is_message}; }
 
 void parse_access_log(LogContext& context) { AccessLogParser(context).run(); }
 

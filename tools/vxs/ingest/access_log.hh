@@ -14,12 +14,15 @@
 #include <optional>
 #include <string_view>
 
+#include "tools/vxs/ingest/line_repair.hh"
 #include "tools/vxs/ingest/log_event.hh"
 
 namespace vxs::ingest {
 
 /// Returns the timestamp if `line` is a record of an access log.
 [[nodiscard]] std::optional<Timestamp> access_log_timestamp(std::string_view line);
+
+[[nodiscard]] LineSyntax access_log_syntax();
 
 void parse_access_log(LogContext& context);
 

@@ -23,7 +23,6 @@ constexpr std::string_view kPathCharacters =
 
 struct DumpEntry {
   Line line;
-  std::size_t last_number = 0;  // Of the last line onto which it was wrapped.
   std::size_t indent = 0;
   bool starts_listing = false;
   bool is_masked = false;   // The value has been replaced by a remark without quotes.
@@ -67,25 +66,14 @@ std::vector<protocol::PermEntry> parse_permission_column(std::string_view text) 
   const std::size_t end = text.find(')');
   if (!text.starts_with('(') || end == std::string_view::npos) return {};
   std::string list(text.substr(1, end - 1));
+  std::erase(list, ' ');  // The list may have been wrapped.
   std::ranges::replace(list, ',', '\0');
   return protocol::parse_perm_entries(list + '\0').value_or(std::vector<protocol::PermEntry>());
 }
 
-/// Web pages and mail programs preserve indentation with no-break spaces.
-std::string with_plain_spaces(std::string_view text) {
-  constexpr std::string_view kNoBreakSpace = "\xC2\xA0";
-  std::string out;
-  while (const auto parts = split_once(text, kNoBreakSpace)) {
-    out.append(parts->first) += ' ';
-    text = parts->second;
-  }
-  return out.append(text);
-}
-
 std::optional<DumpEntry> parse_dump_entry(std::string_view line) {
   if (line.size() > kMaxRecordBytes || has_control_characters(line)) return std::nullopt;
-  const std::string plain = with_plain_spaces(line);
-  std::string_view text = plain;
+  std::string_view text = line;
   DumpEntry entry;
   entry.indent = std::min(text.find_first_not_of(" \t"), text.size());
   text.remove_prefix(entry.indent);
@@ -123,6 +111,22 @@ bool starts_entry(std::string_view line) {
   const std::string_view rest = line.substr(end);
   return end != 0 &&
          (rest.starts_with(" = \"") || rest == " =" || (rest.empty() && line.starts_with('/')));
+}
+
+Continues continues_entry(std::string_view record, std::string_view line) {
+  const auto entry = parse_dump_entry(record);
+  if (starts_entry(line)) {
+    // If both have a value, the end of the record was cut off and not wrapped.
+    const auto has_value = [](std::string_view text) {
+      return text.find(" = \"") != std::string_view::npos;
+    };
+    return entry || (has_value(record) && has_value(line)) ? Continues::kNever : Continues::kIfCut;
+  }
+  if (!entry) return Continues::kAlways;
+  if (!entry->perms.empty()) return Continues::kNever;
+  const bool ends_permissions = !parse_permission_column(line).empty() ||
+                                !parse_permission_column(entry->tail + std::string(line)).empty();
+  return ends_permissions ? Continues::kAlways : Continues::kAtEdge;
 }
 
 /// Returns the path in a command line such as "# xenstore-ls -p /vm". Returns "" if the command has
@@ -236,7 +240,8 @@ class DumpParser {
       const auto line = lines_.next();
       if (!line) break;
       if (line->number == 1) start_listing("");
-      if (auto entry = read_entry(*line)) {
+      if (auto entry = parse_dump_entry(line->text)) {
+        entry->line = *line;
         add(*std::move(entry));
       } else {
         skip(*line);
@@ -260,52 +265,6 @@ class DumpParser {
 
   /// What separates an entry from the previous one, in order of severity.
   enum class Break : std::uint8_t { kNone, kDamage, kOmission, kListing };
-
-  /// Also consumes the lines onto which the entry was wrapped.
-  std::optional<DumpEntry> read_entry(const Line& line) {
-    auto entry = parse_dump_entry(line.text);
-    if (!entry && line.text.size() <= kMaxRecordBytes && starts_entry(line.text)) {
-      entry = read_wrapped_entry(line);
-    }
-    if (!entry) return std::nullopt;
-    entry->line = line;
-    const std::string tail = std::exchange(entry->tail, {});
-    const auto next = entry->perms.empty() ? lines_.peek() : std::nullopt;
-    if (next && next->text.size() <= kMaxRecordBytes) {
-      // The permissions, or their end, may be on the next line.
-      entry->perms = parse_permission_column(next->text);
-      if (entry->perms.empty())
-        entry->perms = parse_permission_column(tail + std::string(next->text));
-      if (!entry->perms.empty()) (void)lines_.next();
-    }
-    entry->last_number = lines_.line_number();
-    return entry;
-  }
-
-  std::optional<DumpEntry> read_wrapped_entry(const Line& first) {
-    constexpr int kMaxLines = 8;
-    constexpr std::size_t kTerminalWidth = 80;
-    LineReader ahead = lines_;
-    std::string text(first.text);
-    for (int count = 1; count < kMaxLines && text.size() <= kMaxRecordBytes; ++count) {
-      const auto next = ahead.peek();
-      if (!next || trim(next->text).empty()) break;
-      // A terminal wraps within a word, and a mail program at a space.
-      const bool is_cut = first.raw.size() == kTerminalWidth && !next->text.starts_with('=');
-      const bool is_in_name = is_cut && text.find('=') == std::string::npos;
-      if (starts_entry(next->text) &&
-          (!is_in_name || protocol::is_below(next->text, xen::kLocalPath)))
-        break;
-      if (!is_cut && !text.ends_with(' ')) text += ' ';
-      text += (is_cut ? next->text : trim(next->text)).substr(0, kMaxRecordBytes);
-      (void)ahead.next();
-      if (auto entry = parse_dump_entry(text)) {
-        lines_ = ahead;
-        return entry;
-      }
-    }
-    return std::nullopt;
-  }
 
   void start_listing(std::string path) {
     end_group();
@@ -353,7 +312,7 @@ class DumpParser {
     is_single_spaced_ = break_ == Break::kListing
                             ? false
                             : is_single_spaced_ || entry.line.number == last_number_ + 1;
-    last_number_ = entry.last_number;
+    last_number_ = entry.line.number;
     Break separator = std::exchange(break_, Break::kNone);
     entry.starts_listing = separator != Break::kNone;
     if (is_filtered_) is_damaged_ = true;
@@ -380,7 +339,7 @@ class DumpParser {
       end_group();
     }
     if (group_.empty()) group_break_ = separator;
-    group_bytes_ += 2 * sizeof entry + entry.name.size() + entry.value.size() +
+    group_bytes_ += 2 * sizeof entry + entry.name.size() + entry.value.size() + entry.tail.size() +
                     entry.perms.size() * sizeof(protocol::PermEntry);
     const Line line = entry.line;
     group_.push_back(std::move(entry));
@@ -527,6 +486,8 @@ bool is_dump_line(std::string_view line) {
   const auto entry = parse_dump_entry(line);
   return entry && !entry->is_masked && !entry->is_joined;
 }
+
+LineSyntax dump_syntax() { return {.starts_record = starts_entry, .continues = continues_entry}; }
 
 bool add_listed_node(WorkingTree& state, const std::string& path, std::string_view value,
                      std::span<const protocol::PermEntry> entries) {

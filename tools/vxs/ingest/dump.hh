@@ -13,10 +13,12 @@
 
 #include "tools/vxs/ingest/history_sink.hh"
 #include "tools/vxs/ingest/input.hh"
+#include "tools/vxs/ingest/line_repair.hh"
 
 namespace vxs::ingest {
 
 [[nodiscard]] bool is_dump_line(std::string_view line);
+[[nodiscard]] LineSyntax dump_syntax();
 
 /// Adds a node and its missing ancestors. `path` must be canonical, and `entries` is empty if the
 /// permissions are unknown. Returns false if the node is invalid.

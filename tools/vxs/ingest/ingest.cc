@@ -2,11 +2,17 @@
 
 #include <algorithm>
 #include <array>
+#include <deque>
+#include <functional>
+#include <map>
 #include <utility>
 
 #include "store/base/text.hh"
 #include "tools/vxs/ingest/access_log.hh"
 #include "tools/vxs/ingest/dump.hh"
+#include "tools/vxs/ingest/line_repair.hh"
+#include "tools/vxs/ingest/refusal_cause.hh"
+#include "tools/vxs/ingest/rotated_name.hh"
 #include "tools/vxs/ingest/trace_log.hh"
 
 namespace vxs::ingest {
@@ -18,7 +24,19 @@ std::optional<Timestamp> timestamp_in(Format format, std::string_view line) {
   return format == Format::kAccessLog ? access_log_timestamp(line) : trace_log_timestamp(line);
 }
 
-/// A shell sorts rotated logs by name: the newest first, and "log.10" before "log.2".
+/// Sorts the files of one rotated log, the oldest first. Returns false for any other names.
+bool sort_by_name(std::vector<Input>& inputs) {
+  const std::string log = parse_rotated_name(inputs.front().name).log;
+  std::map<std::uint64_t, Input, std::greater<>> by_age;
+  for (const Input& input : inputs) {
+    const RotatedName name = parse_rotated_name(input.name);
+    if (name.log != log || !by_age.emplace(name.age, input).second) return false;
+  }
+  inputs.clear();
+  for (auto& [age, input] : by_age) inputs.push_back(std::move(input));
+  return true;
+}
+
 std::vector<Input> sorted_by_time(const std::vector<Input>& inputs, Format format, LogClock clock) {
   std::vector<std::pair<std::int64_t, const Input*>> starts;
   for (const Input& input : inputs) {
@@ -36,19 +54,22 @@ std::vector<Input> sorted_by_time(const std::vector<Input>& inputs, Format forma
   return sorted;
 }
 
-Result<IngestReport> ingest_log(const std::vector<Input>& unsorted, Format format,
+Result<IngestReport> ingest_log(std::vector<Input> inputs, Format format,
                                 const IngestOptions& options, HistorySink& sink,
                                 Warnings& warnings) {
   const LogClock clock(options.now_us, options.local_to_utc);
-  const std::vector<Input> inputs = sorted_by_time(unsorted, format, clock);
+  const bool is_order_known = sort_by_name(inputs);
+  if (!is_order_known) inputs = sorted_by_time(inputs, format, clock);
   const auto parse = format == Format::kAccessLog ? parse_access_log : parse_trace_log;
 
   Survey survey;
   Warnings repeated;
-  LogContext first_pass{LineReader(inputs), clock, repeated, [&](LogEvent&& event) {
+  LogContext first_pass{LineReader(inputs), clock, repeated,
+                        [&](LogEvent&& event) {
                           survey.add(event);
                           return true;
-                        }};
+                        },
+                        is_order_known};
   parse(first_pass);
   // The first commit already carries the caveats of the whole log.
   if (repeated.has_damage()) warnings.note(store::Caveat::kSkipped);
@@ -60,7 +81,7 @@ Result<IngestReport> ingest_log(const std::vector<Input>& unsorted, Format forma
   Replay replay(format, survey, sink, warnings);
   Result<bool> is_running = true;
   std::int64_t stop_us = 0;
-  LogContext second_pass{LineReader(inputs), clock, warnings, nullptr};
+  LogContext second_pass{LineReader(inputs), clock, warnings, nullptr, is_order_known};
   second_pass.consume = [&](LogEvent&& event) {
     if (options.on_progress) options.on_progress(second_pass.lines.bytes_read());
     stop_us = event.time_us;
@@ -95,68 +116,27 @@ Result<IngestReport> ingest_dump(const std::vector<Input>& inputs, const IngestO
   return IngestReport{.source = source, .nodes = nodes, .counts = {}, .end_us = {}};
 }
 
-/// Returns instructions if `input` is an encoded e-mail or web page, or "".
-std::string_view decoding_advice(const Input& input) {
-  constexpr std::size_t kMinSoftBreakColumn = 74;
-  bool is_quoted_printable = false, is_base64 = false, has_record = false;
-  LineReader lines({&input, 1});
-  while (const auto line = lines.next()) {
-    std::string_view text = line->text;
-    has_record =
-        has_record || is_dump_line(text) || access_log_timestamp(text) || trace_log_timestamp(text);
-    // From the first record on, a guest may have chosen the text.
-    if (has_record && !is_quoted_printable) return "";
-    const bool has_soft_break = is_quoted_printable && line->raw.size() >= kMinSoftBreakColumn &&
-                                line->raw.size() <= kMinSoftBreakColumn + 2 && text.ends_with('=');
-    if (has_soft_break || text.find(" =3D \"") != std::string_view::npos) {
-      return "in quoted-printable encoding; decode it with 'python3 -m quopri -d FILE | grep -v "
-             "^Content- | vxs ingest -'";
-    }
-    if (text.find(" = &quot;") != std::string_view::npos) {
-      return "in HTML; open it in a browser and paste the text into 'vxs ingest -'";
-    }
-    if (consume_prefix(text, "Content-Transfer-Encoding: ")) {
-      is_quoted_printable = text == "quoted-printable";
-      is_base64 = is_base64 || text == "base64";
-    }
-  }
-  return is_base64 && !has_record
-             ? "an e-mail in base64 encoding; extract its parts with 'munpack -t FILE'"
-             : "";
+LineSyntax syntax_of(Format format) {
+  if (format == Format::kDump) return dump_syntax();
+  return format == Format::kAccessLog ? access_log_syntax() : trace_log_syntax();
 }
 
 }  // namespace
-
-std::string_view unpacking_advice(std::string_view bytes) {
-  if (bytes.starts_with("\3757zXZ")) return "compressed; decompress it with 'xz -dk'";
-  if (bytes.starts_with("\x28\xb5\x2f\xfd")) return "compressed; decompress it with 'zstd -dk'";
-  if (bytes.starts_with("BZh") && bytes.substr(0, 10).ends_with("1AY&SY")) {
-    return "compressed; decompress it with 'bzip2 -dk'";
-  }
-  if (bytes.starts_with("PK\3\4")) {
-    return "a zip archive; unpack it with 'unzip FILE \"*xenstore*\"' and ingest a dump or log";
-  }
-  if (bytes.substr(0, 262).ends_with(std::string_view("\0ustar", 6))) {
-    return "a tar archive; unpack it with 'tar -xvf FILE --wildcards \"*xenstore*\"' and ingest a "
-           "dump or log";
-  }
-  if (bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF")) {
-    return "in UTF-16; convert it with 'iconv -f UTF-16 -t UTF-8 FILE | vxs ingest -'";
-  }
-  return "";
-}
 
 std::optional<Format> detect_format(std::string_view text) {
   constexpr std::size_t kDecisiveLines = 200;
   // A tie goes to a log, because a line of prose is more likely to resemble a dump.
   std::array<std::pair<Format, std::size_t>, 3> votes{
       {{Format::kAccessLog, 0}, {Format::kTraceLog, 0}, {Format::kDump, 0}}};
-  const Input input{.name = {}, .text = text};
-  LineReader lines({&input, 1});
-  while (const auto line = lines.next()) {
+  const char line_end = find_line_end(text);
+  while (!text.empty()) {
+    const std::string_view row = consume_until(text, line_end).substr(0, kMaxRecordBytes + 1);
+    const auto plain = without_terminal_codes(row);
+    const Input input{.name = {}, .text = plain ? std::string_view(*plain) : row};
+    const std::string_view line = LineReader({&input, 1}).next().value_or(Line()).text;
     for (auto& [format, count] : votes) {
-      const bool matches = format == Format::kDump ? is_dump_line(line->text)
-                                                   : timestamp_in(format, line->text).has_value();
+      const bool matches =
+          format == Format::kDump ? is_dump_line(line) : timestamp_in(format, line).has_value();
       if (matches && ++count == kDecisiveLines) return format;
     }
   }
@@ -184,6 +164,7 @@ Result<IngestReport> ingest(const std::vector<Input>& inputs, const IngestOption
   std::optional<Format> format;
   std::vector<Input> readable;
   std::vector<std::string_view> unreadable;
+  std::deque<RepairedText> repairs;
   for (const Input& input : inputs) {
     std::string_view advice = unpacking_advice(input.text);
     if (advice.empty()) advice = decoding_advice(input);
@@ -203,8 +184,16 @@ Result<IngestReport> ingest(const std::vector<Input>& inputs, const IngestOption
     }
     format = detected;
     readable.push_back(input);
+    if (auto repaired = repair_lines(input, syntax_of(*format))) {
+      const RepairedText& kept = repairs.emplace_back(*std::move(repaired));
+      readable.back() = {input.name, kept.text, kept.joins};
+    }
   }
   if (!format) {
+    if (const auto cause = inputs.empty() ? "" : describe_unrecognised(inputs.front());
+        !cause.empty())
+      return rejected("cannot ingest " + inputs.front().name + ": the file is " +
+                      std::string(cause));
     return rejected("cannot ingest " + (inputs.empty() ? "nothing" : inputs.front().name) +
                     ": expected the output of xenstore-ls, an oxenstored access log or a C "
                     "xenstored trace log");
@@ -213,8 +202,9 @@ Result<IngestReport> ingest(const std::vector<Input>& inputs, const IngestOption
     warnings.add(name, "skipped this file, which has no recognisable lines");
     warnings.note(store::Caveat::kSkipped);
   }
-  return *format == Format::kDump ? ingest_dump(readable, options, sink, warnings)
-                                  : ingest_log(readable, *format, options, sink, warnings);
+  return *format == Format::kDump
+             ? ingest_dump(readable, options, sink, warnings)
+             : ingest_log(std::move(readable), *format, options, sink, warnings);
 }
 
 }  // namespace vxs::ingest

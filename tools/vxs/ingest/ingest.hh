@@ -19,9 +19,6 @@
 
 namespace vxs::ingest {
 
-/// Returns instructions that can follow "the file is" if `bytes` is not plain text, or "". The
-/// caller handles gzip.
-[[nodiscard]] std::string_view unpacking_advice(std::string_view bytes);
 /// Returns the format of most of the first recognisable lines, or nullopt if there are none.
 [[nodiscard]] std::optional<store::HistorySource::Kind> detect_format(std::string_view text);
 /// Returns a name such as "an oxenstored access log".
@@ -42,8 +39,9 @@ struct IngestReport {
   std::optional<std::int64_t> end_us;
 };
 
-/// Converts `inputs`, which must have the same format. Logs may be in any order; they are sorted by
-/// their first timestamps. For several dumps, see parse_dump().
+/// Converts `inputs`, which must have the same format. Logs may be in any order: rotated files are
+/// sorted by their names, and others by their first timestamps. For several dumps, see
+/// parse_dump().
 ///
 /// Damage only adds to `warnings`. Errors: kRejected if nothing can be read or the formats differ,
 /// in which case `sink` has not been called; the errors of `sink`.

@@ -31,7 +31,12 @@ bool is_prompt(std::string_view line) {
 
 }  // namespace
 
-std::string Line::position() const { return input->name + ':' + std::to_string(number); }
+std::size_t Line::number_in_file() const {
+  const auto earlier = std::ranges::lower_bound(input->joins, number) - input->joins.begin();
+  return number + static_cast<std::size_t>(earlier);
+}
+
+std::string Line::position() const { return input->name + ':' + std::to_string(number_in_file()); }
 
 std::optional<Line> LineReader::next() {
   while (!inputs_.empty() && offset_ == inputs_.front().text.size()) {
@@ -45,12 +50,14 @@ std::optional<Line> LineReader::next() {
   std::string_view raw = consume_until(rest, '\n');
   offset_ = text.size() - rest.size();
   if (++number_ == 1) consume_prefix(raw, "\xEF\xBB\xBF");  // a byte order mark
-  while (raw.ends_with('\r')) raw.remove_suffix(1);
+  const bool is_unterminated = rest.empty() && !text.ends_with('\n');
+  const std::size_t size = raw.find_last_not_of(" \t\r") + 1;
+  raw = raw.substr(0, size + (is_unterminated && raw.substr(size).starts_with(' ') ? 1 : 0));
   return Line{.input = &inputs_.front(),
               .number = number_,
               .raw = raw,
               .text = without_quoting(raw),
-              .is_unterminated = rest.empty() && !text.ends_with('\n')};
+              .is_unterminated = is_unterminated};
 }
 
 std::optional<Line> LineReader::peek() const {
@@ -62,6 +69,8 @@ bool is_decoration(std::string_view line) {
   line = trim(line);
   if (has_control_characters(line)) return false;
   return line.empty() || line.starts_with("```") || line.starts_with("==> ") ||
+         line.starts_with("=~=~=") || line.starts_with("Script started on ") ||
+         line.starts_with("Script done on ") ||
          (line.starts_with("-- ") && line.ends_with(" --")) || is_prompt(line);
 }
 
@@ -98,6 +107,11 @@ void Warnings::add(std::string_view position, std::string_view message) {
 
 void Warnings::add(const Line& line, std::string_view message) {
   add(count_ < kMaxMessages ? line.position() : std::string(), message);
+}
+
+void Warnings::add_first(const Line& line, std::string_view message) {
+  messages_.insert(messages_.begin(), line.position().append(": ").append(message));
+  if (++count_ > kMaxMessages) messages_.pop_back();
 }
 
 std::optional<std::string> absolute_path(std::string_view path, std::uint16_t domid) {

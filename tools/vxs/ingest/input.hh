@@ -19,17 +19,21 @@ namespace vxs::ingest {
 struct Input {
   std::string name;
   std::string_view text;
+  /// For each line of the file that line_repair.hh has joined, the line of `text` that has it.
+  std::span<const std::size_t> joins{};
 };
 
+/// Both views lack the line ending and trailing blanks, which terminals add and editors remove.
 struct Line {
   const Input* input = nullptr;
   std::size_t number = 0;  ///< Starts at 1.
-  std::string_view raw;    ///< Without the line ending.
-  std::string_view text;   ///< `raw` without e-mail quoting ("> > ").
-  /// The file ends without a newline, so this line may be truncated.
+  std::string_view raw;
+  std::string_view text;  ///< `raw` without e-mail quoting ("> > ").
+  /// The file ends without a newline, so this line may be truncated. It keeps one trailing space.
   bool is_unterminated = false;
 
   [[nodiscard]] std::size_t quote_size() const noexcept { return raw.size() - text.size(); }
+  [[nodiscard]] std::size_t number_in_file() const;
   /// Returns "FILE:LINE".
   [[nodiscard]] std::string position() const;
 };
@@ -57,7 +61,7 @@ class LineReader {
 };
 
 /// Returns true for a line that surrounds pasted text and hides nothing: an empty line, a Markdown
-/// fence, a shell prompt, or a heading from tail(1) or journalctl(1).
+/// fence, a shell prompt, or a heading from tail(1), journalctl(1), script(1) or PuTTY.
 [[nodiscard]] bool is_decoration(std::string_view line);
 /// Returns true for a line that stands for omitted lines, such as "...", "[snip]" or grep's "--".
 [[nodiscard]] bool is_elision(std::string_view line);
@@ -73,6 +77,8 @@ class Warnings {
   /// `position` is a file name or Line::position().
   void add(std::string_view position, std::string_view message);
   void add(const Line& line, std::string_view message);
+  /// For a problem that explains the others. A query shows only the first message.
+  void add_first(const Line& line, std::string_view message);
   /// For a loss that a guest has caused, and that is confined to that guest.
   void add_for_guest(const Line& line, std::string_view message) {
     add(line, message);

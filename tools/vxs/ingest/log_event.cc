@@ -6,14 +6,15 @@
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/base/text.hh"
+#include "store/base/time_text.hh"
 #include "store/xen/paths.hh"
 
 namespace vxs::ingest {
 namespace {
 
-/// The range of columns at which mail programs wrap.
-constexpr std::size_t kMinWrapColumn = 70;
-constexpr std::size_t kMaxWrapColumn = 80;
+constexpr std::int64_t kJitterUs = 2 * kSecondUs;
+constexpr std::int64_t kBootUs = 60 * kSecondUs;
+constexpr std::int64_t kHourUs = 3600 * kSecondUs;
 
 }  // namespace
 
@@ -67,6 +68,11 @@ std::optional<DomId> parse_guest_domid(std::string_view payload) {
 EventQueue::Id EventQueue::push(LogEvent event) {
   if (events_.size() == kCapacity) pop();
   event.time_us = context_.clock.last_us();
+  if (event.kind == LogEvent::Kind::kStart) boot_us_ = event.time_us;
+  if (event.client.domid != 0) boot_us_.reset();
+  // A host can boot with a wrong clock, but a file that was appended too late starts no later.
+  if (step_ && event.kind == LogEvent::Kind::kStart)
+    confirm_order(step_us_ > first_us_ + kJitterUs && event.time_us - step_us_ < kBootUs);
   events_.push_back(std::move(event));
   return first_id_ + events_.size() - 1;
 }
@@ -115,7 +121,38 @@ void EventQueue::begin_record(const Line& line) {
   last_record_ = line;
 }
 
+void EventQueue::set_time(const Line& line, const Timestamp& timestamp) {
+  const std::int64_t time_us = context_.clock.convert(timestamp);
+  if (first_us_ == 0) first_us_ = time_us;
+  const bool is_same_file = std::exchange(input_, line.input) == line.input;
+  // A host corrects its clock while it boots, before it starts any guest.
+  const bool is_booting = boot_us_ && latest_us_ - *boot_us_ < 2 * kBootUs;
+  if (latest_us_ - time_us <= (is_booting ? kBootUs : kJitterUs)) {
+    latest_us_ = std::max(latest_us_, time_us);
+    return;
+  }
+  // The names of rotated files give their order. Local time repeats an hour when summer time ends.
+  const bool is_explained = is_same_file ? !timestamp.utc_offset_seconds &&
+                                               latest_us_ - time_us <= kHourUs &&
+                                               context_.clock.is_near_zone_change()
+                                         : context_.is_order_known;
+  latest_us_ = time_us;
+  if (is_explained || step_) return;
+  step_ = line;
+  step_us_ = time_us;
+}
+
+void EventQueue::confirm_order(bool is_consecutive) {
+  const auto step = std::exchange(step_, std::nullopt);
+  if (!step || is_consecutive) return;
+  if (!std::exchange(has_disorder_, true))
+    context_.warnings.add_first(*step, "the time goes back, so the lines may be out of order");
+  context_.warnings.note(store::Caveat::kFiltered);
+  context_.warnings.note(store::Caveat::kDisordered);
+}
+
 void EventQueue::finish() {
+  confirm_order(false);
   // After an empty line, the remaining text is probably the rest of a report.
   if (unrecognised_ && last_record_ && unrecognised_->number == last_record_->number + 1) {
     context_.warnings.add(
@@ -123,35 +160,6 @@ void EventQueue::finish() {
         "skipped " + plural(unrecognised_count_, "unrecognised line") + " at the end of the log");
   }
   while (!events_.empty()) pop();
-}
-
-Unwrapper::Unwrapper(LineReader lines, IsRecord is_record) : is_record_(is_record) {
-  while (is_wrapped_) {
-    const auto line = lines.next();
-    if (!line) break;
-    is_wrapped_ = line->text.size() <= kMaxWrapColumn || !is_record(line->text);
-  }
-}
-
-std::string_view Unwrapper::unwrap(const Line& line, LineReader& lines) {
-  if (!is_wrapped_ || !is_record_(line.text)) return line.text;
-  joined_ = line.text;
-  for (std::size_t column = line.raw.size(); joined_.size() < kMaxRecordBytes;) {
-    const auto next = lines.peek();
-    if (!next || is_record_(next->text) || is_decoration(next->text) || is_elision(next->text) ||
-        has_control_characters(next->text)) {
-      break;
-    }
-    // A line was wrapped only if the next word did not fit. Padding may have been dropped.
-    constexpr std::size_t kMaxPadding = 8;
-    const std::size_t word = std::min(next->text.find(' '), next->text.size());
-    if (column + kMaxPadding + word < kMinWrapColumn) break;
-    if (!joined_.ends_with(' ')) joined_ += ' ';
-    joined_ += next->text.substr(0, kMaxRecordBytes);
-    column = next->raw.size();
-    (void)lines.next();
-  }
-  return joined_;
 }
 
 }  // namespace vxs::ingest

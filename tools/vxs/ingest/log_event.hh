@@ -100,6 +100,7 @@ struct LogContext {
   Warnings& warnings;
   /// Receives the events in order, and returns false to stop the parser.
   std::function<bool(LogEvent&&)> consume;
+  bool is_order_known = false;  ///< The names of the files give their order.
 };
 
 /// Delays events, so that a parser can amend a request when it reaches the reply.
@@ -125,6 +126,11 @@ class EventQueue {
   void skip_unrecognised(const Line& line);
   /// Must be called for each record of the log before its events are pushed.
   void begin_record(const Line& line);
+  /// Sets the time of the following events. If it goes back, the lines count as out of order,
+  /// unless confirm_order() or a start of the daemon shows that the clock was changed.
+  void set_time(const Line& line, const Timestamp& timestamp);
+  /// Reports whether the latest record directly follows one from before any step of the time.
+  void confirm_order(bool is_consecutive);
   /// Passes on the remaining events.
   void finish();
 
@@ -137,23 +143,12 @@ class EventQueue {
   bool is_stopped_ = false;
   std::optional<Line> last_record_, unrecognised_;
   std::uint64_t unrecognised_count_ = 0;
-};
 
-/// Restores records that a mail program has wrapped at spaces.
-class Unwrapper {
- public:
-  using IsRecord = bool (*)(std::string_view line);
-  /// Decides whether the log is wrapped, which requires that none of its records is a long line.
-  Unwrapper(LineReader lines, IsRecord is_record);
-
-  /// Returns the text of `line` and of the continuation lines, which it consumes. The result is
-  /// valid until the next call.
-  [[nodiscard]] std::string_view unwrap(const Line& line, LineReader& lines);
-
- private:
-  IsRecord is_record_;
-  bool is_wrapped_ = true;
-  std::string joined_;
+  const Input* input_ = nullptr;  // Of the latest timestamp.
+  std::int64_t first_us_ = 0, latest_us_ = 0, step_us_ = 0;
+  std::optional<Line> step_;  // Where the time went back, if nothing has explained that yet.
+  std::optional<std::int64_t> boot_us_;  // Of the latest start, until a guest appears.
+  bool has_disorder_ = false;
 };
 
 }  // namespace vxs::ingest

@@ -140,4 +140,11 @@ std::int64_t LogClock::convert(const Timestamp& timestamp) {
   return last_us_;
 }
 
+bool LogClock::is_near_zone_change() const {
+  constexpr std::int64_t kMargin = 7200;
+  return local_to_utc_ && cached_minute_ &&
+         local_to_utc_(*cached_minute_ + kMargin) - local_to_utc_(*cached_minute_ - kMargin) !=
+             2 * kMargin;
+}
+
 }  // namespace vxs::ingest

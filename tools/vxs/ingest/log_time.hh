@@ -38,6 +38,8 @@ class LogClock {
   [[nodiscard]] std::int64_t convert(const Timestamp& timestamp);
   /// Returns the latest result of convert(), or 0.
   [[nodiscard]] std::int64_t last_us() const noexcept { return last_us_; }
+  /// Returns true if the offset of local time changes within two hours of the latest timestamp.
+  [[nodiscard]] bool is_near_zone_change() const;
 
  private:
   std::int64_t expected_seconds_;

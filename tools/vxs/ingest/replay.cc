@@ -740,7 +740,7 @@ Result<void> Replay::add_gap(const Line& line) {
   ++counts_.gaps;
   last_gap_seq_ = ++seq_;
   return sink_.add_gap(seq_, time_us_,
-                       "the log is incomplete at line " + std::to_string(line.number));
+                       "the log is incomplete at line " + std::to_string(line.number_in_file()));
 }
 
 Result<void> Replay::finish(std::int64_t time_us) {

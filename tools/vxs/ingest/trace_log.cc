@@ -97,10 +97,9 @@ class TraceLogParser {
 
   void run() {
     std::optional<Line> other_line;
-    Unwrapper unwrapper(context_.lines, is_trace_line);
     while (const auto line = queue_.next_line()) {
       line_ = *line;
-      const std::string_view text = unwrapper.unwrap(line_, context_.lines);
+      const std::string_view text = line_.text;
       if (const auto record = parse_trace_header(text)) {
         // The daemon also logs errors here. If a request was lost, its reply reveals that.
         if (other_line) context_.warnings.add(*other_line, "skipped unrecognised text");
@@ -185,7 +184,7 @@ class TraceLogParser {
     bool has_started = false;
     while (const auto line = ahead.next()) {
       if (const auto record = parse_trace_header(line->text)) {
-        if (has_started) (void)context_.clock.convert(record->timestamp);
+        if (has_started) queue_.set_time(*line, record->timestamp);
         break;
       }
       if (trim(line->text) == "***") break;
@@ -247,7 +246,8 @@ class TraceLogParser {
       if (!line || parse_trace_header(line->text)) return std::nullopt;
       text = line_.quote_size() == 0 ? line->raw : line->text;
       if (payload.size() + text.size() > kMaxTracedPayload) return std::nullopt;
-      payload.append("\n").append(text);
+      // The space after the path was at the end of its line.
+      payload.append(payload.find(' ') == std::string::npos ? " \n" : "\n").append(text);
       (void)ahead.next();
     }
     context_.lines = ahead;
@@ -256,7 +256,7 @@ class TraceLogParser {
   }
 
   void handle_record(const TraceRecord& record) {
-    (void)context_.clock.convert(record.timestamp);
+    queue_.set_time(line_, record.timestamp);
     next_ring_.reset();
     is_starting_ = false;
     const auto parts = split_once(record.rest, " (");
@@ -535,6 +535,8 @@ std::optional<Timestamp> trace_log_timestamp(std::string_view line) {
   const auto record = parse_trace_header(line);
   return record ? std::optional(record->timestamp) : std::nullopt;
 }
+
+LineSyntax trace_log_syntax() { return {.starts_record = is_trace_line, .is_ascii = false}; }
 
 void parse_trace_log(LogContext& context) { TraceLogParser(context).run(); }
 

@@ -13,12 +13,15 @@
 #include <optional>
 #include <string_view>
 
+#include "tools/vxs/ingest/line_repair.hh"
 #include "tools/vxs/ingest/log_event.hh"
 
 namespace vxs::ingest {
 
 /// Returns the timestamp if `line` starts a request or reply of a trace log.
 [[nodiscard]] std::optional<Timestamp> trace_log_timestamp(std::string_view line);
+
+[[nodiscard]] LineSyntax trace_log_syntax();
 
 void parse_trace_log(LogContext& context);
 

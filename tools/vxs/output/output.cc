@@ -128,10 +128,7 @@ Output::Output(ColourMode mode, int fd) : fd_(fd), last_flush_(std::chrono::stea
   colours_ = mode == ColourMode::kAlways || (mode == ColourMode::kAuto && auto_colours);
 }
 
-Output::~Output() {
-  if (has_output()) write(footer_);
-  flush();
-}
+Output::~Output() { flush(); }
 
 void Output::start_pager() {
   flush();

@@ -45,8 +45,6 @@ class Output {
   /// Writes vxs's own symbols, such as the lines of a graph. write() escapes these characters, so
   /// a guest cannot imitate them.
   void write_symbols(Colour colour, std::string_view symbols);
-  /// Adds text that the destructor writes, unless there was no other output.
-  void add_footer(std::string_view text) { footer_ += text; }
   [[nodiscard]] bool has_output() const noexcept { return has_flushed_ || !buffer_.empty(); }
   /// Marks the end of an item, such as a log entry. Flushes the buffer if it has not been flushed
   /// recently, so that a slow command shows its output promptly.
@@ -69,7 +67,7 @@ class Output {
   bool colours_ = false;
   bool is_terminal_ = false;
   std::size_t width_ = 0;
-  std::string buffer_, footer_;
+  std::string buffer_;
   std::chrono::steady_clock::time_point last_flush_;
 };
 

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <sys/mman.h>
 
 #include <algorithm>
@@ -156,10 +157,31 @@ class PoolSearcher {
       if (!server_error_.empty()) result_.unseen[host] = server_error_;
     }
     if (revision_.empty() && !result_.instances.empty()) note_releases();
+    if (!is_located() && !result_.instances.empty()) result_.doubt = find_doubt();
     return std::move(result_);
   }
 
  private:
+  [[nodiscard]] std::string find_doubt() const {
+    const auto at = reader::parse_simple_revision(revision_);
+    Names hosts;
+    for (const auto& [host, cause] : result_.unseen) {
+      if (host.find('~') == std::string::npos) hosts.insert(host);
+    }
+    for (const auto& [host, copy] : result_.copies) {
+      if (copy.is_stale() && !copy.is_earlier() && (!at || at->from_us > copy.end_us()))
+        hosts.insert(host);
+    }
+    if (!hosts.empty() && !is_service_hung_) {
+      auto reply = start_detached([paths = paths_] { return client::removed_hosts(paths); });
+      if (reply.wait_for(kShortPoolWait) == std::future_status::ready) {
+        for (const std::string& host : reply.get().names) hosts.erase(host);
+      }
+    }
+    if (!hosts.empty()) return fmt::format("{} could not be searched", fmt::join(hosts, ", "));
+    return knows_members_ ? "" : "the members of the pool are unknown";
+  }
+
   /// A release is in the history of the host on which the administrator ran it.
   void note_releases() {
     const auto note = [this](const std::string& directory) {
@@ -215,6 +237,7 @@ class PoolSearcher {
     const auto hosts = is_service_hung_ ? paths_.hosts() : reply.get();
     unread_ = {hosts.begin(), hosts.end()};
     if (unread_.erase(own_name_) == 0 && local_) {
+      knows_members_ = false;
       result_.notes.emplace_back(
           "the members of the pool are unknown, so hosts may be missing; see 'vxs status'");
     }
@@ -298,7 +321,9 @@ class PoolSearcher {
         const auto visit = [&](Context&, const Investigator& investigator) {
           return search(investigator, copy.host, copy);
         };
-        VXS_TRY(settle(copy.host, investigate_copy(context_, copy, revision_, visit)));
+        // The limits of a copy matter only if it has the domain that is explained.
+        Limits limits(context_.common, context_.out, Claim::kOwnStatus);
+        VXS_TRY(settle(copy.host, investigate_copy(context_, limits, copy, revision_, visit)));
       }
     }
     return {};
@@ -377,7 +402,7 @@ class PoolSearcher {
   std::string operand_ = *names_.begin();
   std::map<std::string, Names> searched_;  ///< By host.
   Names unread_, requested_;               ///< Hosts.
-  bool is_service_hung_ = false;
+  bool is_service_hung_ = false, knows_members_ = true;
   std::string server_error_;
   VmSearch result_;
 };
@@ -405,13 +430,13 @@ Result<VmSearch> search_pool(const Context& context, const Result<Investigator>&
 }
 
 Result<void> investigate_copy(
-    const Context& context, const HistoryCopy& copy, const std::string& revision,
+    const Context& context, Limits& limits, const HistoryCopy& copy, const std::string& revision,
     const std::function<Result<void>(Context&, const Investigator&)>& visit) {
   CommonOptions common = context.common;
   common.host = copy.host;
   Source source(common, InvalidFiles::kSalvage, {});
   source.use_copy(copy);
-  Context remote{common, context.out, source};
+  Context remote{common, context.out, source, limits};
   const auto repository = VXS_TRY(open_history(remote));
   const auto investigator = VXS_TRY(Investigator::open(remote, repository, false, revision));
   return visit(remote, investigator);

@@ -26,6 +26,7 @@ struct VmSearch {
   std::set<std::string> truncated;   ///< The hosts that had more domains than `instances` has.
   std::vector<std::string> notes;    ///< Other limits of the result.
   bool is_listed_elsewhere = false;  ///< The VM list has the VM on a host whose history does not.
+  std::string doubt;  ///< Why the VM may be running on a host that was not searched; may be empty.
 };
 
 /// Returns false outside a pool, or if an option selects one history. Does not use the network.
@@ -40,9 +41,9 @@ struct VmSearch {
                                            const Result<Investigator>& local, const std::string& vm,
                                            const std::string& revision);
 
-/// Calls `visit` with the context that --host would give for `copy`.
+/// Calls `visit` with the context that --host would give for `copy`, and with `limits`.
 [[nodiscard]] Result<void> investigate_copy(
-    const Context& context, const HistoryCopy& copy, const std::string& revision,
+    const Context& context, Limits& limits, const HistoryCopy& copy, const std::string& revision,
     const std::function<Result<void>(Context&, const Investigator&)>& visit);
 
 }  // namespace vxs::tools

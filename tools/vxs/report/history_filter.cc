@@ -79,12 +79,9 @@ class HistoryFilter {
       return reader::format_utc_time(us - us % kMicroseconds);
     };
     std::string end = format_time(scope_.end_us);
-    if (inherits(kUnknownChanges) && (scope_.next.is_null() || scope_.next == head_id)) {
+    // A report of 0.6.0 can end after its source did.
+    if (inherits(kUnknownChanges) && (scope_.next.is_null() || scope_.next == head_id))
       end += fmt::format(" (the last {}; queries assume none)", kUnknownChanges);
-    } else if (scope_.source_end_us) {
-      end = fmt::format("{} (later {}; queries assume none until {})",
-                        format_time(*scope_.source_end_us), kUnknownChanges, end);
-    }
     return fmt::format("{}, {} to {}{}", text, format_time(first.time_us), end,
                        is_incomplete || inherits(kUnrecordedFailures) ? kUnrecordedFailures : "");
   }

@@ -16,6 +16,7 @@
 #include "store/history/format/placeholders.hh"
 #include "store/history/format/refusal.hh"
 #include "store/history/format/report_marks.hh"
+#include "store/history/format/stale_paths.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/format/transaction_steps.hh"
 #include "store/history/format/watch_log.hh"

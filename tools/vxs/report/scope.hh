@@ -36,8 +36,7 @@ struct ReportScope {
   ReportChain main{}, failed{};
   bool is_limited = false;  ///< kDefaultReportCommits has shortened the period.
   std::int64_t end_us = 0;
-  std::optional<std::int64_t> source_end_us{};  ///< Set if the history ends before `end_us`.
-  store::ObjectId next{};                       ///< The commit that follows the period, if any.
+  store::ObjectId next{};  ///< The commit that follows the period, if any.
 
   // These test the record `seq`, or any time if it is nullopt.
 

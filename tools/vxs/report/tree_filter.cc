@@ -12,6 +12,7 @@
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/git_path.hh"
 #include "store/history/format/placeholders.hh"
+#include "store/history/format/stale_paths.hh"
 #include "store/history/format/watch_log.hh"
 #include "tools/vxs/context/context.hh"
 

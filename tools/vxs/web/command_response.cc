@@ -11,6 +11,8 @@
 #include <system_error>
 #include <utility>
 
+#include "tools/vxs/context/exit_code.hh"
+
 namespace vxs::web {
 namespace {
 
@@ -52,7 +54,7 @@ Result<Subprocess> start_vxs(std::vector<std::string> args, int stdout_fd, int s
 
 /// Maps a vxs exit code (tools/vxs/context/exit_code.hh) to an HTTP status.
 int http_status(int exit_code) {
-  constexpr std::array<int, 3> kStatuses{200, 404, 400};
+  constexpr std::array kStatuses{200, 404, 400, 500, 200, 404};
   const auto index = static_cast<std::size_t>(exit_code);
   return index < kStatuses.size() ? kStatuses[index] : 500;
 }
@@ -159,7 +161,9 @@ std::string CommandResponse::format_final_line(int exit_code) const {
   while (text.ends_with('\n')) text.pop_back();
   if (text.empty() && (exit_code == 0 || headers_sent_)) return {};
   if (text.empty()) text = "vxs exited without output";
-  const nlohmann::json line{{exit_code == 0 ? "note" : "error", text}};
+  // An answer that is unknown has its reason among the objects.
+  const bool has_answer = exit_code == 0 || (headers_sent_ && exit_code >= tools::kExitInProgress);
+  const nlohmann::json line{{has_answer ? "note" : "error", text}};
   return line.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + '\n';
 }
 

@@ -181,7 +181,7 @@ class ArchivePeriods(unittest.TestCase):
         self.record("new", conflicts=False)
         self.assertIn("--branch main-2", self.expect(["new"], failed=[]))
         self.assertIn("--branch main-2", self.vxs("why", "vm-one", statuses=(5,)).stderr)
-        self.assertIn("--branch main-2", self.vxs("read", NODE, "--at", self.times["two"], statuses=(1,)).stderr)
+        self.assertIn("--branch main-2", self.vxs("read", NODE, "--at", self.times["two"], statuses=(5,)).stderr)
         self.expect(["one", "two"], "--branch", "main")
 
         # The new numbers overtake the old ones, which then lie within a gap of the new history.

@@ -213,7 +213,7 @@ TEST_F(CommandLineTest, GrepRejectsOnlyDangerousPatterns) {
 
 TEST_F(CommandLineTest, ErrorsNameTheCauseAndARemedy) {
   EXPECT_THAT(vxs({"--repository", dir_.path(), "log"}).err,
-              HasSubstr("not a bare Git repository"));
+              HasSubstr("it is a directory, but not a history"));
   EXPECT_THAT(vxs({"show", "9999"}).err, HasSubstr("the history ends at #11"));
   EXPECT_THAT(vxs({"ls", "--at", "2001-01-01", "/"}).err, HasSubstr("use 1 or a later revision"));
   EXPECT_THAT(vxs({"web", "--listen", "99999"}).err, HasSubstr("address '99999'"));
@@ -223,7 +223,7 @@ TEST_F(CommandLineTest, ErrorsNameTheCauseAndARemedy) {
 TEST_F(CommandLineTest, DiffFromBeforeTheHistoryStartsAtTheOldestCommit) {
   const VxsResult run = vxs({"diff", "2001-01-01", "now"});
   EXPECT_EQ(run.out, vxs({"diff", "1", "now"}).out);
-  EXPECT_THAT(run.err, HasSubstr("note: '2001-01-01' is older than the history"));
+  EXPECT_THAT(run.err, HasSubstr("warning: '2001-01-01' is older than the history"));
 }
 
 }  // namespace

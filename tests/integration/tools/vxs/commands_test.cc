@@ -115,7 +115,7 @@ TEST_F(AtTest, JsonHasPathValueAndPermissions) {
 
 TEST_F(AtTest, RevisionsOutsideHistoryAreNotFound) {
   const VxsResult early = vxs({"ls", "--at", "2001-01-01", "/"});
-  EXPECT_EQ(early.exit_code, 1);
+  EXPECT_EQ(early.exit_code, 5);
   EXPECT_THAT(early.err, HasSubstr("the history, which starts with #1 at 2023-11-14 22:13:30"));
   const VxsResult late = vxs({"ls", "--at", "99", "/"});
   EXPECT_EQ(late.exit_code, 1);

@@ -172,7 +172,7 @@ class FileTest(ConversionTest):
             result = self.vxs(f"-R dump {command}", (1, 5))
             self.assertIn("the source has no past", result.stderr, command)
             self.assertNotIn("1970", result.stderr)
-        self.assertIn("cannot list watches", self.vxs("-R dump watches", (1,)).stderr)
+        self.assertIn("cannot list watches", self.vxs("-R dump watches", (5,)).stderr)
 
     def test_a_partial_log_does_not_prove_absence(self):
         self.write(LOG, LINES[len(LINES) // 2:])
@@ -291,6 +291,19 @@ class DaemonTest(ConversionTest):
         self.check_source(f"/var/log/{LOG}", shows_past=True)
         suggestion = re.search(r"use '(-R [^']*)'", self.vxs("vms").stderr)[1]
         self.assertNotIn("web2", self.vxs(f"{suggestion} vms").stdout)
+
+    def test_a_log_that_has_stopped(self):
+        self.start_stock("ocaml")
+        log = self.logs / "xen" / LOG
+        lines = log.read_bytes()
+        log.unlink()  # The daemon keeps writing to the old file.
+        log.write_bytes(lines)
+        self.client.call(Type.WRITE, "/local/domain/3/name", "web3")
+        self.check_source("the daemon's present tree, because the access log has stopped: it lacks .*web3", False)
+        for domid in 1, 3:
+            self.client.call(Type.RM, f"/local/domain/{domid}")
+        result = self.vxs("why web1", (5,))
+        self.assertRegex(result.stderr, "stopped: it shows web1 .dom1., which no longer exists")
 
     def test_a_vm_that_is_older_than_the_log(self):
         self.start_stock("ocaml")
@@ -457,9 +470,10 @@ class DaemonTest(ConversionTest):
         (self.run_dir / "state").mkdir()
         import_recording("vxenstored/start-failures.fast-export.xz", self.run_dir / "state/history.git")
         self.start_stock(kind)
-        result = self.vxs("vms")
+        result = self.vxs("vms", (5,))
         self.assertIn("vm24", result.stdout)
-        note = re.fullmatch(r"vxs: note: the history ends at 20.*another daemon.*'vxs (.*) why'\n", result.stderr)
+        note = re.fullmatch(r"vxs: warning: the history ends at 20.*another daemon.*\nhint: .*'vxs (.*) why'\n",
+                            result.stderr)
         present = self.vxs(f"{note[1]} vms")
         self.assertIn("web1", present.stdout)
         self.assertIn(source, present.stderr)

@@ -110,8 +110,7 @@ TEST_F(VxsExpiryTest, ReportsExpiryOnlyIfItLimitsTheAnswer) {
                                    {"vms"},
                                    {"log", "--failed"},
                                    {"show", "11"},
-                                   {"log", "/old"},
-                                   {"diff", "@1700000001"}}) {
+                                   {"log", "/old"}}) {
     EXPECT_THAT(vxs(query), AllOf(StartsWith("0 "), HasSubstr("older history is missing")))
         << query[0];
   }
@@ -121,12 +120,15 @@ TEST_F(VxsExpiryTest, ReportsExpiryOnlyIfItLimitsTheAnswer) {
                                    {"show", "3"},
                                    {"show", "4^"},
                                    {"show", "4^^"},
-                                   {"ls", "--at", "2", "/"},
-                                   {"ls", "--at", "@1700000002", "/"},
                                    {"top", "--until", "2"},
                                    {"top", "time", "--until", "3"},
                                    {"vms", "db"}}) {
     EXPECT_THAT(vxs(query), AllOf(StartsWith("1 vxs: "), HasSubstr("is missing"))) << query[0];
+  }
+  for (const auto& query : Queries{
+           {"diff", "@1700000001"}, {"ls", "--at", "2", "/"}, {"ls", "--at", "@1700000002", "/"}}) {
+    EXPECT_THAT(vxs(query), AllOf(StartsWith("5 "), HasSubstr("older history is missing")))
+        << query[0];
   }
   for (const auto& query : Queries{{"log", "-n", "2"},
                                    {"log", "3.."},
@@ -154,10 +156,9 @@ TEST_F(VxsExpiryTest, ContinuesAcrossAHole) {
   EXPECT_EQ(vxs({"read", "--at", "@1700000007", "/a"}), "0 2\n");
   EXPECT_EQ(vxs({"read", "--at", "10", "/a"}), "0 3\n");
   for (const char* const revision : {"8", "9", "@1700000009"}) {
-    for (const char* const command : {"show", "diff"}) {
-      EXPECT_THAT(vxs({command, revision}),
-                  AllOf(StartsWith("1 "), HasSubstr("is missing after #7")));
-    }
+    const auto names_hole = HasSubstr("is missing after #7");
+    EXPECT_THAT(vxs({"show", revision}), AllOf(StartsWith("1 "), names_hole));
+    EXPECT_THAT(vxs({"diff", revision}), AllOf(StartsWith("5 "), names_hole));
   }
   EXPECT_THAT(vxs({"why", "web"}), AllOf(StartsWith("5 "), HasSubstr("missing")));
 }

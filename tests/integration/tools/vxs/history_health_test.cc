@@ -82,7 +82,7 @@ TEST_F(HistoryHealth, LostRecordsAreReportedAcrossRestarts) {
 
 TEST_F(HistoryHealth, WhyJudgesAsOfLastRecordedMoment) {
   const auto as_of = [](const VxsResult& why) {
-    return nlohmann::json::parse(why.out).at("as_of_time");
+    return nlohmann::json::parse(why.out.substr(0, why.out.find('\n'))).at("as_of_time");
   };
   put("/local/domain/5/name", "web1");
   sync();
@@ -96,7 +96,8 @@ TEST_F(HistoryHealth, WhyJudgesAsOfLastRecordedMoment) {
   put("/local/domain/5/data/ready", "1");
   const VxsResult why = vxs({"--json", "why", "web1"});
   EXPECT_EQ(as_of(why), recorded);
-  EXPECT_THAT(why.err, HasSubstr("the last recorded moment"));
+  EXPECT_EQ(why.exit_code, 5);
+  EXPECT_THAT(why.err, HasSubstr("recent changes may be missing"));
 }
 
 TEST_F(HistoryHealth, StatusAndMetricsReportHungStateDirectory) {

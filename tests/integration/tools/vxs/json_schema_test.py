@@ -168,7 +168,8 @@ class OutputTest(unittest.TestCase):
         unset_clock = subprocess.check_output(
             [*git, "commit-tree", "-p", "main", "-m", "x\n\nSeq: 9999999\nTime: 1970-01-02T00:00:00.000000Z", "main:"])
         subprocess.run([*git, "update-ref", "refs/heads/main", unset_clock.strip()], check=True)
-        self.assertEqual(vxs("ls", "/local", "--at", "2099-01-01")[-1]["schema"], "ambiguous_time/v1")
+        self.assertLessEqual({"ambiguous_time/v1", "unknown/v1"},
+                             {each["schema"] for each in vxs("ls", "/local", "--at", "2099-01-01")})
         # fsck reports a repository without refs as damaged.
         subprocess.run(["git", "--git-dir", repository, "update-ref", "-d", "refs/heads/main"], check=True)
         self.assertNotEqual(vxs("fsck")[-1]["problem_count"], 0)

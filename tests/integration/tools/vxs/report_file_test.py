@@ -226,7 +226,7 @@ PLANTED: PLANTED
         for query in (["why"], ["why", "dom2"], ["log", "/local/domain/2"], ["ls", "/local/domain/2"]):
             self.assertIn("covers only dom1", self.vxs(*query, status=(1, 5)))
         for query in (["diff", "HEAD~1"], ["read"], ["ls"]):
-            self.assertIn("/2 is not in this report", self.vxs(*query, "/local/domain/2", status=(1,)))
+            self.assertIn("/2 is not in this report", self.vxs(*query, "/local/domain/2", status=(5,)))
         for options in ([], ["--json"]):
             self.assertIn("not in this report", self.vxs(*options, "status", "--history"))
 
@@ -445,14 +445,19 @@ PLANTED: PLANTED
         self.host.boot()
         self.host.write("/tool/a", "1")
         self.host.sync()
-        for until, is_unknown in ("now", False), ("HEAD", False), ("2100-01-01T00:00:00Z", True):
-            self.report("--until", until)
-            self.assertEqual("later changes are unknown" in self.vxs("log"), is_unknown, until)
-            self.vxs("report", "-o", self.file, "--until", until, source=self.host.history)
-            self.assertEqual("later changes are unknown" in self.vxs("log"), is_unknown, until)
-            for _ in range(2):  # A report of a report has the same limit.
-                self.vxs("report", "-o", self.file)
-                self.assertEqual("changes are unknown" in self.vxs("log"), is_unknown, until)
+        later = "2100-01-01T00:00:00Z"
+
+        def check_ends_before_then():
+            self.assertNotIn("2100", self.vxs("log"))
+            self.vxs("ls", "/")
+            self.assertIn("later changes are unknown", self.vxs("ls", "/", "--at", later, status=(5,)))
+
+        self.report("--until", later)
+        check_ends_before_then()
+        self.vxs("report", "-o", self.file, "--until", later, source=self.host.history)
+        check_ends_before_then()
+        self.vxs("report", "-o", self.file, "--until", later)
+        check_ends_before_then()
 
     def test_cut_period_names_what_it_lacks(self):
         self.host.boot()

@@ -8,7 +8,7 @@ import unittest
 from programs import ENVIRONMENT, SOURCE, VXS, Daemon, import_recording, json_lines, run, run_vxs, wait_until
 
 LATER = "2099-01-01"
-END_NOTE = "note: the history ends at "
+END_NOTE = "the history ends at "
 
 
 class SavedHistoryTest(unittest.TestCase):
@@ -48,9 +48,10 @@ class SavedHistoryTest(unittest.TestCase):
         daemon = self.enterContext(Daemon(self.directory))
         wait_until(lambda: not self.vxs("why", None).stderr, "vxs prints no note")
         for repository in None, "state/history.git":
-            self.assertEqual(self.vxs(f"why --since {LATER}", repository).stderr, "")
+            self.assertEqual(self.vxs("why --since 0s", repository).stderr, "")
+            self.assertRegex(self.vxs(f"why --since {LATER}", repository).stderr, r"\Avxs: invalid start .*future\n")
         daemon.stop()
-        self.assertEqual(self.vxs(f"why --since {LATER}", None).stderr.count(END_NOTE), 1)
+        self.assertEqual(self.vxs("why --since 0s", None).stderr.count(END_NOTE), 1)
 
     def test_completion_offers_the_past_vms_of_the_selected_history(self):
         daemon = self.enterContext(Daemon(self.directory))
@@ -92,8 +93,8 @@ class SavedHistoryTest(unittest.TestCase):
 
     def test_errors_give_a_next_step(self):
         self.assertRegex(self.vxs("why dom5", None).stderr, "hint: .*a log or a dump.*--repository")
-        (self.directory / "some.log").touch()
-        self.assertRegex(self.vxs("why", "some.log").stderr, "expected the output of xenstore-ls.*\nhint: ")
+        (self.directory / "some.log").write_text("some text\n")
+        self.assertIn("expected the output of xenstore-ls", self.vxs("why", "some.log").stderr)
         self.assertIn("--starts", self.vxs("diff web1 web2").stderr)
         self.assertNotIn("--starts", self.vxs("diff 5 typo").stderr)
         self.assertIn("did you mean 'vxs -R races.git top conflicts'?", self.vxs("top conflict").stderr)

@@ -96,7 +96,7 @@ class SourceChoiceTest(unittest.TestCase):
             for vxs in "vxs -R copy", "VXS_REPOSITORY=copy vxs":
                 for command in QUERIES:
                     with self.subTest(f"{vxs} {command}"):
-                        self.assertNotIn(f"{self.directory}/state", self.expect(f"{vxs} {command}", (0, 1)))
+                        self.assertNotIn(f"{self.directory}/state", self.expect(f"{vxs} {command}", (0, 1, 5)))
                         self.assertRaises(BlockingIOError, listener.accept)
                 for command in HOST_QUERIES + HOST_CHANGES + POOL_QUERIES + POOL_CHANGES:
                     self.expect(f"{vxs} {command}", (2,), "not on a history")

@@ -105,7 +105,7 @@ TEST_F(VxsSquashedTest, ShowFindsRecordInSquashedCommit) {
 
 TEST_F(VxsSquashedTest, AtUsesTreeOfSquashedCommitAndWarns) {
   const test::VxsResult run = vxs({"read", "--at", "3", "/a"});
-  EXPECT_EQ(run.exit_code, 0) << run.err;
+  EXPECT_EQ(run.exit_code, 5) << run.err;
   EXPECT_EQ(run.out, "2\n");
   EXPECT_THAT(run.err, HasSubstr("#2 to #5 are squashed into one commit"));
   EXPECT_EQ(vxs({"read", "--at", "5", "/a"}).err, "");
@@ -138,7 +138,7 @@ TEST_F(VxsSquashedTest, Bug_BlameAttributesUnlistedChangeToTruncatedRecord) {
 
 TEST_F(VxsSquashedTest, Bug_DiffWarnsAboutRevisionInSquashedCommit) {
   const test::VxsResult run = vxs({"diff", "3", "6"});
-  EXPECT_EQ(run.exit_code, 0) << run.err;
+  EXPECT_EQ(run.exit_code, 5) << run.err;
   EXPECT_THAT(run.err, HasSubstr("#2 to #5 are squashed into one commit"));
   EXPECT_EQ(vxs({"diff", "1", "5"}).err, "");
 }

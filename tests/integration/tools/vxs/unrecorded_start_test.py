@@ -95,7 +95,7 @@ class UnrecordedStartTest(unittest.TestCase):
         self.expect(f"restore --at {seq} old:data/clue", "belonged to old (dom1)", 1)
         self.expect("redact --dry-run old:data/clue", "epoch")
         self.expect("vms --names", "new old")
-        self.expect("diff --starts old new", "old (dom1): its history is missing", 1)
+        self.expect("diff --starts old new", "old (dom1): its history is missing", 5)
         self.expect(f"report old -o {host.dir}/report.tar.gz", "vm-1")
         host.start_vm("old")
         self.expect("why old", "the previous instance, dom1, ended")

@@ -83,7 +83,7 @@ check 'vxenstored needs no note' equal "$status $notes" '0 '
 run vxenstored-disable
 store write /tool/present 1
 ask read /tool/present
-check 'the history is still used' equal "$status" 1
+check 'the history is still used, so the answer is unknown' equal "$status" 5
 check 'a note says when it ends' matches "$notes" 'the history ends at .*another daemon is serving'
 read -ra present < <(sed -n "s/.*run 'vxs \(.*\) why'$/\1/p" <<<"$notes")
 ask "${present[@]}" read /tool/present

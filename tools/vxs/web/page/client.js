@@ -239,6 +239,9 @@ export function useHasPainted() {
   return hasPainted;
 }
 
+/// Returns true if vxs does not vouch for the rows. `limits` is `expired` from useQuery().
+export const isUnknown = (limits) => limits.some((row) => row.schema.startsWith('unknown/'));
+
 const emptyResult = {
   rows: [],
   expired: [],
@@ -280,7 +283,7 @@ export function useQuery(
       try {
         for await (const row of streamRows(command, fields, controller.signal, true)) {
           if (row.schema?.startsWith('copy_note/')) copy = row;
-          else if (/^(ambiguous_time|expired|missing|omitted_\w+|\w+_note)\//.test(row.schema))
+          else if (/^(ambiguous_time|expired|missing|unknown|omitted_\w+|\w+_note)\//.test(row.schema))
             expired.push(row);
           else if (row.note === undefined) rows.push(row);
           else note = row.note;

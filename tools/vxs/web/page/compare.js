@@ -1,7 +1,7 @@
 // The Compare view: the differences between the trees at two revisions, as in `vxs diff`. The
 // revisions default to the ends of the time range or, if it has no start, to its last change.
 import { listedChanges, NodeChanges } from './changes.js';
-import { useQuery } from './client.js';
+import { isUnknown, useQuery } from './client.js';
 import { html, useState } from './preact.js';
 import { navigate, routeUrl } from './route.js';
 import { Command, formatCount, Placeholder, useMessage } from './widgets.js';
@@ -29,12 +29,13 @@ export function Compare({ route: { fields } }) {
   const beforeLast = useRevisionBeforeLastChange(lacksStart, { until: fields.to ?? until, path });
   const defaults = { from: since || beforeLast, to: until || 'now', path: '/' };
   const from = fields.from || defaults.from;
-  const { rows, error, note, isComplete } = useQuery(
+  const { rows, expired, error, note, isComplete } = useQuery(
     from ? 'diff' : null,
     { from, to, path },
     { maxRows, keepsRows: lacksStart },
   );
   const message = useMessage({ error, note });
+  const sameText = isUnknown(expired) ? 'The differences are unknown.' : 'The trees are identical.';
   const listed = listedChanges(rows);
   const count = (isMatch) => listed.filter(isMatch).length;
   const added = count((row) => row.op === 'create');
@@ -71,7 +72,7 @@ export function Compare({ route: { fields } }) {
         rows.length === 0
           ? html`
               <${Placeholder} error=${error} isComplete=${isComplete}
-                emptyText=${error ? message : 'The trees are identical.'} />
+                emptyText=${error ? message : sameText} />
             `
           : html`
               <p class="totals">

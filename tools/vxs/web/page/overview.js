@@ -5,6 +5,7 @@ import {
   isExternalRepository,
   isOtherHost,
   isReport,
+  isUnknown,
   streamRows,
   useHasPainted,
   usePeriodicRefresh,
@@ -128,6 +129,8 @@ function VmProblems() {
   if (rows.length === 0) {
     if (error && error.status !== 404)
       return html`<span class="figure error" title=${error.message}>Cannot diagnose VMs</span>`;
+    if (isUnknown(expired))
+      return html`<span class="figure error">Recent VM failures are unknown</span>`;
     return (
       isComplete &&
       html`

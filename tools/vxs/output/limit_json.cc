@@ -1,0 +1,65 @@
+#include "tools/vxs/output/limit_json.hh"
+
+#include <array>
+#include <variant>
+
+#include "store/history/reader/revision.hh"
+#include "tools/vxs/output/json.hh"
+
+namespace vxs::tools {
+namespace {
+
+namespace reader = store::reader;
+
+std::string missing_json_line(const reader::MissingRange& range) {
+  Json causes = Json::array();
+  for (const store::LossCause cause : range.causes())
+    causes.push_back(snake_case(loss_info(cause).name));
+  const Json json{
+      {"first_seq", range.start_us ? Json(range.first_seq) : Json()},
+      {"last_seq", range.last_seq},
+      {"start_time", range.start_us ? Json(reader::format_utc_time(*range.start_us)) : Json()},
+      {"end_time", reader::format_utc_time(range.end_us)},
+      {"is_gap", range.is_gap},
+      {"causes", causes},
+      {"reason", range.reason()}};
+  return json_line(range.has_expired() ? "expired" : "missing", json);
+}
+
+std::string ambiguity_json_line(const reader::TimePosition& position, const std::string& message) {
+  Json seqs = Json::array();
+  for (const reader::CommitHead& commit : position.candidates) seqs.push_back(commit.seq);
+  return json_line("ambiguous_time", {{"time", reader::format_utc_time(position.time_us)},
+                                      {"candidate_seqs", seqs},
+                                      {"message", message}});
+}
+
+}  // namespace
+
+std::string limit_json_line(const reader::Limit& limit) {
+  if (const auto* const range = std::get_if<reader::MissingRange>(&limit.subject))
+    return missing_json_line(*range);
+  if (const auto* const position = std::get_if<reader::TimePosition>(&limit.subject))
+    return ambiguity_json_line(*position, limit.message);
+  if (const auto* const omitted = std::get_if<reader::OmittedAttempts>(&limit.subject)) {
+    return json_line("omitted_attempts",
+                     {{"domid", or_null(omitted->domid)},
+                      {"first_seq", omitted->domid ? Json(omitted->first_seq) : Json()},
+                      {"message", limit.message}});
+  }
+  return limit.kind == reader::Limit::Kind::kSearch
+             ? json_line("search_note", {{"message", limit.message}})
+             : "";
+}
+
+std::string unknown_json_line(const reader::Limit& limit, const std::string& hint) {
+  constexpr std::array kCauses{"present",        "after_end",       "future",     "missing_moment",
+                               "ambiguous_time", "squashed",        "over_quota", "hidden_value",
+                               "partial_source", "unsearched_hosts"};
+  static_assert(kCauses.size() == static_cast<std::size_t>(reader::Limit::Kind::kMissingChanges));
+  return json_line("unknown", {{"cause", kCauses.at(static_cast<std::size_t>(limit.kind))},
+                               {"message", limit.message},
+                               {"hint", hint}});
+}
+
+}  // namespace vxs::tools
