@@ -192,6 +192,8 @@ SUITES = [
              sized 'size / 10' history_integration_test --gtest_filter='*EveryReader*'""", 500),
     Suite("year", "soak", 3, ONE, "Check the history during {} random years in a host's life",
           "sized size python3 tests/integration/year/year_test.py", 2),
+    Suite("answers", "soak", 15, ONE, "Check the answers to {} random questions about random lives",
+          "sized size python3 tests/integration/answers/answers_test.py", 50_000),
     Suite("simulation", "soak", 5, ONE, "Simulate {} fault schedules of an HA store; failovers; disk locks",
           """sized size replication_integration_test --gtest_filter='Simulation.*:SimulatedSchedules.*'
              sized 'size / 2000' app_integration_test --gtest_filter='Failover.*'
@@ -251,5 +253,5 @@ SUITES = [
 
 # About five hours. `ctest` includes the instruction counts.
 GATE = """tools build package pool old-release ctest asan tsan upgrade host-upgrade host units kills
-          crash-points differential round-trips transactions hostile storage year simulation replication
-          procedures packages fuzz fuzz-slow""".split()
+          crash-points differential round-trips transactions hostile storage year answers simulation
+          replication procedures packages fuzz fuzz-slow""".split()

@@ -1,6 +1,7 @@
 set(VXS_TIER integration)
 
 add_subdirectory(abuse)
+add_subdirectory(answers)
 add_subdirectory(conformance)
 add_subdirectory(daemon/app)
 add_subdirectory(daemon/history)
