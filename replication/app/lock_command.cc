@@ -6,7 +6,6 @@
 #include <cerrno>
 #include <csignal>
 #include <filesystem>
-#include <fstream>
 #include <future>
 #include <thread>
 
@@ -15,6 +14,7 @@
 #include "replication/locks/host_locks.hh"
 #include "replication/locks/pending_writes.hh"
 #include "replication/vms/vm_entry.hh"
+#include "store/base/replace_file.hh"
 #include "store/xen/uuid.hh"
 
 namespace vxs::replication {
@@ -143,7 +143,7 @@ int detach_disk(HostLocks& locks, const Options& common, const LockOptions& opti
   if (*disk) {
     const std::filesystem::path mark = saved_mark(common, **disk);
     std::error_code ignored;
-    if (options.is_saved) std::ofstream(mark).close();
+    if (options.is_saved) (void)replace_file(mark, "");
     detachment.is_saved = options.is_saved || std::filesystem::exists(mark, ignored);
     const auto drained = await_writes(locks, target_link(common, **disk), options);
     if (!drained) return report_failure("cannot release the lock: ", drained.error());

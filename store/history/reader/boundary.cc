@@ -9,9 +9,7 @@
 #include "store/history/format/clock.hh"
 #include "store/history/format/report_marks.hh"
 #include "store/history/git/repository_files.hh"
-#include "store/history/reader/limit.hh"
 #include "store/history/reader/revision.hh"
-#include "store/history/reader/timeline.hh"
 #include "store/state/seq_jump.hh"
 
 namespace vxs::store::reader {
@@ -136,6 +134,10 @@ std::string MissingRange::describe() const {
   if (!start_us) return fmt::format("older {}, up to {}", loss, end);
   return fmt::format("{} after #{} at {}, up to {}", loss, first_seq - 1,
                      format_local_time(*start_us), end);
+}
+
+Limit MissingRange::as_limit() const {
+  return {Limit::Kind::kMissingMoment, describe(), advice(), *this};
 }
 
 std::string MissingRange::advice() const {
@@ -278,14 +280,14 @@ Result<void> report_misdated_removals(const Repository& repository, const TimePo
         std::max(next->time_us - found.time_us, range.end_us - *range.start_us) > kBriefErrorUs;
     const bool precedes_history = !range.start_us && is_set_back(range.end_us, position.time_us);
     if (precedes_history || (boundary.seq <= found.seq && had_passed(boundary))) {
-      repository.report_gap(range);
+      repository.report(range.as_limit());
     } else if (may_start_earlier) {  // Nothing shows that the clock was wrong.
       repository.report({Limit::Kind::kMissingChanges, range.describe(), "", range});
     }
     if (may_start_earlier && position.candidates.size() == 1 &&
         hides_step_back(repository, range, position.time_us)) {
       const CommitHead before_hole = VXS_TRY(read_commit_head(repository, boundary.first_parent));
-      VXS_TRY(repository.report_ambiguity({position.time_us, {found, before_hole}}));
+      VXS_TRY(report_ambiguity(repository, {position.time_us, {found, before_hole}}));
     }
   }
   return {};

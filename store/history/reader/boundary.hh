@@ -15,6 +15,7 @@
 #include "store/history/format/missing_periods.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/repository.hh"
+#include "store/history/reader/timeline.hh"
 
 namespace vxs::store::reader {
 
@@ -39,6 +40,8 @@ struct MissingRange {
   [[nodiscard]] std::string describe() const;
   /// Names the nearest revisions that the history has.
   [[nodiscard]] std::string advice() const;
+  /// Returns the limit for a moment within this range.
+  [[nodiscard]] Limit as_limit() const;
 };
 
 /// Returns the removed ranges of the chain from `newest` that overlap the sequence numbers and
@@ -61,10 +64,10 @@ struct MissingRange {
 [[nodiscard]] Result<bool> ends_all_domains(const Repository& repository,
                                             const HistoryCommit& commit);
 
-/// Calls Repository::report_gap() for each removed range that may contain the time of `position`,
+/// Reports a limit for each removed range that may contain the time of `position`,
 /// because the clock was ahead at its start or behind at its end. No remaining commit shows that
 /// step back. If the record of missing periods confirms it, the time is also reported as ambiguous.
-/// Errors: kIo, and those of Repository::report_ambiguity().
+/// Errors: kIo, and those of report_ambiguity().
 [[nodiscard]] Result<void> report_misdated_removals(const Repository& repository,
                                                     const TimePosition& position);
 

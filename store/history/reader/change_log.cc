@@ -258,7 +258,7 @@ Result<void> report_missing_at_end(const Repository& repository, const TimePosit
   const auto selected = VXS_TRY(find_missing(repository, head, query));
   for (const MissingRange& range : ranges) {
     if (std::ranges::count(selected, range.last_seq, &MissingRange::last_seq) == 0)
-      repository.report_gap(range);
+      repository.report(range.as_limit());
   }
   return {};
 }

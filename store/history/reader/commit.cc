@@ -269,11 +269,6 @@ Result<HistoryCommit> read_commit(const Repository& repository, const ObjectId& 
   return commit;
 }
 
-Result<HistorySource> history_source(const Repository& repository) {
-  const ObjectId head = VXS_TRY(repository.main_head());
-  return read_commit(repository, head).map(&HistoryCommit::source);
-}
-
 Result<CommitHead> read_commit_head(const Repository& repository, const ObjectId& id) {
   const auto object = VXS_TRY(read_commit_text(repository, id));
   return parse_commit_head(id, object);

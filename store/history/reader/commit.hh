@@ -109,9 +109,6 @@ struct CommitHead {
 /// Reads and parses a commit. A boundary is read as a snapshot; see boundary.hh. A merge that lists
 /// no requests gets those of its transaction, with the old values that `main` had. Errors: kIo.
 [[nodiscard]] Result<HistoryCommit> read_commit(const Repository& repository, const ObjectId& id);
-/// Reports whether `vxs ingest` wrote the history, and from what kind of input. Reads only the head
-/// of `main`. Errors: kNotFound (no commits yet), kIo.
-[[nodiscard]] Result<HistorySource> history_source(const Repository& repository);
 /// Like read_commit(). Following first parents visits all retained commits, even beyond a hole.
 [[nodiscard]] Result<CommitHead> read_commit_head(const Repository& repository, const ObjectId& id);
 /// Like read_commit_head(), but continues with the first parent of a marker.

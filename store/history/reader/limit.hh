@@ -2,16 +2,13 @@
 // Repository::report(). tools/vxs/context/limits.hh derives the text, the JSON and the exit status.
 #pragma once
 
+#include <any>
 #include <cerrno>
 #include <cstdint>
 #include <string>
 #include <utility>
-#include <variant>
 
 #include "store/base/result.hh"
-#include "store/history/reader/attempts.hh"
-#include "store/history/reader/boundary.hh"
-#include "store/history/reader/timeline.hh"
 
 namespace vxs::store::reader {
 
@@ -37,7 +34,8 @@ struct Limit {
   Kind kind = Kind::kSource;
   std::string message;  ///< The reason. Not escaped.
   std::string hint{};   ///< The way to a better answer, or empty.
-  std::variant<std::monostate, MissingRange, TimePosition, OmittedAttempts> subject{};
+  /// Empty, or a MissingRange, a TimePosition or OmittedAttempts. Their modules use this one.
+  std::any subject{};
 };
 
 /// Returns the kNotFound error for a moment that the history lacks. Unlike other such errors, it

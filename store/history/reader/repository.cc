@@ -13,13 +13,13 @@
 #include "store/base/error_text.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
+#include "store/history/format/commit_message.hh"
 #include "store/history/format/complete_part.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/format/layout_version.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/reader/early_history.hh"
-#include "store/history/reader/limit.hh"
 #include "store/history/reader/revision.hh"
 
 namespace vxs::store::reader {
@@ -183,20 +183,6 @@ Result<const JoinedPeriods*> Repository::joined_periods() const {
   return &*joined_;
 }
 
-void Repository::report_gap(const MissingRange& gap) const {
-  report({Limit::Kind::kMissingMoment, gap.describe(), gap.advice(), gap});
-}
-
-Result<void> Repository::report_ambiguity(const TimePosition& position) const {
-  constexpr const char* kHint = "give a sequence number instead of the time";
-  const std::string ambiguity = position.describe_ambiguity();
-  if (requires_exact_times_) return rejected("cannot select a revision: " + ambiguity, kHint);
-  report({Limit::Kind::kAmbiguousTime,
-          fmt::format("{}; using #{}", ambiguity, position.candidates.front().seq), kHint,
-          position});
-  return {};
-}
-
 Result<ObjectId> Repository::period_before(const ObjectId& commit) const {
   const JoinedPeriods* const joined = VXS_TRY(joined_periods());
   const auto found = joined->parents.find(commit);
@@ -314,6 +300,11 @@ Result<std::string> Repository::object(const ObjectId& id, git_object_t type) co
                                 id.hex(), path_));
   }
   return bytes;
+}
+
+Result<HistorySource> history_source(const Repository& repository) {
+  const std::string head = VXS_TRY(repository.commit(VXS_TRY(repository.main_head())));
+  return parse_history_source(boot_id_trailer(head));
 }
 
 }  // namespace vxs::store::reader

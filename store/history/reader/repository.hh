@@ -18,8 +18,10 @@
 
 #include "store/base/env.hh"
 #include "store/base/result.hh"
+#include "store/history/format/history_source.hh"
 #include "store/history/git/git_handles.hh"
 #include "store/history/index/index_part.hh"
+#include "store/history/reader/limit.hh"
 #include "store/history/reader/periods.hh"
 
 namespace vxs::store {
@@ -29,9 +31,6 @@ struct CompletePart;
 namespace vxs::store::reader {
 
 class EarlyHistory;
-struct Limit;
-struct MissingRange;
-struct TimePosition;
 
 class Repository {
  public:
@@ -66,11 +65,9 @@ class Repository {
   void report(const Limit& limit) const {
     if (limit_handler_) limit_handler_(limit);
   }
-  /// Reports the missing range (boundary.hh) in which a requested time may lie.
-  void report_gap(const MissingRange& gap) const;
-  /// Reports an ambiguous time (timeline.hh), or fails with kRejected after require_exact_times().
-  [[nodiscard]] Result<void> report_ambiguity(const TimePosition& position) const;
+  /// Makes an ambiguous time an error (timeline.hh), for a command that makes changes.
   void require_exact_times() noexcept { requires_exact_times_ = true; }
+  [[nodiscard]] bool requires_exact_times() const noexcept { return requires_exact_times_; }
 
   /// Selects the chain of an archive that includes the period `name`. Errors: kNotFound.
   [[nodiscard]] Result<void> select_period(const std::string& name);
@@ -148,5 +145,9 @@ class Repository {
   mutable std::unordered_map<ObjectId, std::string, ObjectIdHash> index_files_;
   std::unique_ptr<Parts> parts_ = std::make_unique<Parts>();
 };
+
+/// Reports whether `vxs ingest` wrote the history, and from what kind of input. Reads only the head
+/// of `main`. Errors: kNotFound (no commits yet), kIo.
+[[nodiscard]] Result<HistorySource> history_source(const Repository& repository);
 
 }  // namespace vxs::store::reader

@@ -92,7 +92,7 @@ Result<void> check_retained(const Repository& repository, const ObjectId& newest
 Result<void> report_gaps(const Repository& repository, const ObjectId& head,
                          const ChainQuery& query) {
   const auto ranges = VXS_TRY(find_missing(repository, head, query));
-  for (const MissingRange& range : ranges) repository.report_gap(range);
+  for (const MissingRange& range : ranges) repository.report(range.as_limit());
   return {};
 }
 

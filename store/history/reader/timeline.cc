@@ -303,10 +303,21 @@ Result<TimePosition> locate_time_quietly(const Repository& repository, std::int6
   return Timeline(repository, from_us, to_us).locate();
 }
 
+Result<void> report_ambiguity(const Repository& repository, const TimePosition& position) {
+  constexpr const char* kHint = "give a sequence number instead of the time";
+  const std::string ambiguity = position.describe_ambiguity();
+  if (repository.requires_exact_times())
+    return rejected("cannot select a revision: " + ambiguity, kHint);
+  repository.report({Limit::Kind::kAmbiguousTime,
+                     fmt::format("{}; using #{}", ambiguity, position.candidates.front().seq),
+                     kHint, position});
+  return {};
+}
+
 Result<TimePosition> locate_time(const Repository& repository, std::int64_t from_us,
                                  std::int64_t to_us) {
   auto position = locate_time_quietly(repository, from_us, to_us);
-  if (position && position->candidates.size() > 1) VXS_TRY(repository.report_ambiguity(*position));
+  if (position && position->candidates.size() > 1) VXS_TRY(report_ambiguity(repository, *position));
   return position;
 }
 

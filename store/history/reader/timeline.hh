@@ -42,10 +42,15 @@ struct TimePosition {
   [[nodiscard]] std::string describe_ambiguity() const;
 };
 
+/// Reports a limit for an ambiguous time. Errors: kRejected after
+/// Repository::require_exact_times().
+[[nodiscard]] Result<void> report_ambiguity(const Repository& repository,
+                                            const TimePosition& position);
+
 /// Finds the end of the period from `from_us` to `to_us`, which are as in Revision. An empty period
 /// (`to_us` is `from_us` - 1) selects the moment before `from_us`. This is the only mapping from a
 /// time to a revision. Errors: kNotFound (no commits yet), kIo, and those of
-/// Repository::report_ambiguity(), which is called if there are several candidates.
+/// report_ambiguity(), which is called if there are several candidates.
 [[nodiscard]] Result<TimePosition> locate_time(const Repository& repository, std::int64_t from_us,
                                                std::int64_t to_us);
 

@@ -13,7 +13,6 @@
 #include "store/history/format/layout_version.hh"
 #include "store/history/format/placeholders.hh"
 #include "store/history/format/redaction.hh"
-#include "store/history/reader/commit.hh"
 
 namespace vxs::store::reader {
 namespace {

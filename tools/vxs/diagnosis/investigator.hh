@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "store/base/result.hh"
+#include "store/history/reader/boundary.hh"
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/repository.hh"
 #include "tools/vxs/context/context.hh"

@@ -1,9 +1,12 @@
 #include "tools/vxs/output/limit_json.hh"
 
+#include <any>
 #include <array>
-#include <variant>
 
+#include "store/history/reader/attempts.hh"
+#include "store/history/reader/boundary.hh"
 #include "store/history/reader/revision.hh"
+#include "store/history/reader/timeline.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
@@ -37,11 +40,11 @@ std::string ambiguity_json_line(const reader::TimePosition& position, const std:
 }  // namespace
 
 std::string limit_json_line(const reader::Limit& limit) {
-  if (const auto* const range = std::get_if<reader::MissingRange>(&limit.subject))
+  if (const auto* const range = std::any_cast<reader::MissingRange>(&limit.subject))
     return missing_json_line(*range);
-  if (const auto* const position = std::get_if<reader::TimePosition>(&limit.subject))
+  if (const auto* const position = std::any_cast<reader::TimePosition>(&limit.subject))
     return ambiguity_json_line(*position, limit.message);
-  if (const auto* const omitted = std::get_if<reader::OmittedAttempts>(&limit.subject)) {
+  if (const auto* const omitted = std::any_cast<reader::OmittedAttempts>(&limit.subject)) {
     return json_line("omitted_attempts",
                      {{"domid", or_null(omitted->domid)},
                       {"first_seq", omitted->domid ? Json(omitted->first_seq) : Json()},

@@ -238,7 +238,7 @@ TEST_F(IngestTest, LongLogIsIndexedAndEndsAtItsLastLine) {
       "[20200301T10:30:00.000Z]  A7 w event /a token\n";
   const std::string history = ingest(write_file("log", text));
   EXPECT_FALSE(std::filesystem::is_empty(history + "/vxenstored/index"));
-  EXPECT_EQ(query(history, {"read", "--at", "4000", "dom5:data/a"}), "3998\n");
+  EXPECT_EQ(run_vxs({"-R", history, "read", "--at", "4000", "dom5:data/a"}).out, "3998\n");
   const std::string recent = query(history, {"log", "--since", "1h"});
   EXPECT_EQ(split_lines(recent).size(), 2U) << recent;
   EXPECT_THAT(recent, HasSubstr("2020-03-01 10:30:00"));
