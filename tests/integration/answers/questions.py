@@ -148,7 +148,10 @@ class Questions:
         self.check_leaves(answer["blame"], moment, top)
         for each in (each for each in answer["blame"] if each["value"] and not self.is_flooded(top)):
             step = self.life.steps[moment.step.nodes[each["path"]][1]]
-            is_missing = step.seq not in self.source.recorded
+            # A hidden value may have been written again in any missing step.
+            last = moment.step if is_within(each["path"], SECRETS) else step
+            is_missing = any(later.seq not in self.source.recorded
+                             for later in self.life.steps[step.index:last.index + 1])
             assert each["seq"] == step.seq or (each["seq"] is None and is_missing), f"expected #{step.seq}"
 
     def diff(self):
