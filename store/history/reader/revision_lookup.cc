@@ -41,7 +41,9 @@ Seq read_last_seq(const Repository& repository, const ObjectId& head) {
 Result<void> check_recorded(const Repository& repository, Seq seq) {
   const Seq last = VXS_TRY(last_recorded_seq(repository));
   if (seq <= last) return {};
-  return not_found(fmt::format("cannot find #{}: the history ends at #{}", seq, last));
+  return missing_moment(
+      fmt::format("cannot find #{}: the history ends at #{}", seq, last),
+      fmt::format("use {} or an earlier revision, or a more recent history", last));
 }
 
 /// Returns the oldest commit in the chain.

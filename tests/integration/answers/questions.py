@@ -159,7 +159,9 @@ class Questions:
         top = self.directory(newer)
         before, after = self.values(older, top), self.values(newer, top)
         changed = {path for path in before.keys() | after.keys() if before.get(path) != after.get(path)}
-        is_hidden = any(is_within(path, SECRETS) for path in changed & before.keys() & after.keys())
+        first, last = sorted([older.step.index, newer.step.index])
+        written = changed if self.source.has_steps(first, last) else before.keys()
+        is_hidden = any(is_within(path, SECRETS) for path in written & before.keys() & after.keys())
         answer = self.ask("diff", older.revision or "HEAD", newer.revision or "HEAD", top,
                           is_answerable=self.has_nodes(older, top) and self.has_nodes(newer, top) and not is_hidden)
         if answer:
@@ -180,7 +182,8 @@ class Questions:
         assert listed <= changes, f"invented {listed - changes}"
         assert changes & self.source.recorded <= listed, f"omitted {changes & self.source.recorded - listed}"
         assert listed == changes or answer["missing"] or answer["expired"] or "missing" in self.result.stderr \
-            or "expired" in self.result.stderr or (self.source.repository and max(changes - listed) > self.source.end), \
+            or "expired" in self.result.stderr \
+            or (self.source.repository and max(changes - listed) > self.source.end), \
             f"no note explains the absence of {changes - listed}"
 
     # Questions about VMs

@@ -118,7 +118,7 @@ TEST_F(AtTest, RevisionsOutsideHistoryAreNotFound) {
   EXPECT_EQ(early.exit_code, 5);
   EXPECT_THAT(early.err, HasSubstr("the history, which starts with #1 at 2023-11-14 22:13:30"));
   const VxsResult late = vxs({"ls", "--at", "99", "/"});
-  EXPECT_EQ(late.exit_code, 1);
+  EXPECT_EQ(late.exit_code, 5);
   EXPECT_THAT(late.err, HasSubstr("cannot find #99: the history ends at #11"));
 }
 

@@ -283,7 +283,9 @@ export function useQuery(
       try {
         for await (const row of streamRows(command, fields, controller.signal, true)) {
           if (row.schema?.startsWith('copy_note/')) copy = row;
-          else if (/^(ambiguous_time|expired|missing|unknown|omitted_\w+|\w+_note)\//.test(row.schema))
+          else if (
+            /^(ambiguous_time|expired|missing|unknown|omitted_\w+|\w+_note)\//.test(row.schema)
+          )
             expired.push(row);
           else if (row.note === undefined) rows.push(row);
           else note = row.note;
