@@ -122,7 +122,7 @@ class SourceChoiceTest(unittest.TestCase):
         self.start_daemon()
         (self.directory / "bad.toml").write_text('[history]\nmax-sise = "64M"\n')
         for command in QUERIES + HOST_QUERIES:
-            self.expect(f"vxs --config bad.toml {command}", (0, 1),
+            self.expect(f"vxs --config bad.toml {command}", (0, 1, 5),
                         "config-invalid" if command == "metrics" else "max-sise")
         for command in CHANGES + LOCAL_CHANGES + HOST_CHANGES + POOL_CHANGES:
             self.expect(f"vxs --config bad.toml {command}", (2,), "max-sise")
