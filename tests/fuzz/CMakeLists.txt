@@ -17,6 +17,7 @@ function(vxs_fuzz_target name)
 endfunction()
 
 vxs_fuzz_target(control_arguments vxs_protocol)
+vxs_fuzz_target(credentials vxs_protocol)
 vxs_fuzz_target(escape vxs_protocol)
 vxs_fuzz_target(path vxs_protocol)
 vxs_fuzz_target(permissions vxs_protocol)
