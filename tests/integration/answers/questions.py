@@ -45,6 +45,9 @@ class Questions:
         try:
             question()
         except AssertionError as error:
+            # The daemon deletes epochs in the background. That can only turn an answer into an unknown one.
+            if self.result.returncode == UNKNOWN and source.scan():
+                return
             error.add_note(f"asked the {source.name}: {self.result}")
             raise
         self.counts[question.__name__, self.result.returncode == UNKNOWN] += 1

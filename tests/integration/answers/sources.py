@@ -2,17 +2,29 @@
 
 import re
 
-from programs import run
+from programs import run, wait_until
 
 
 class Source:
     def __init__(self, life, name, repository=None):
         """Without `repository`, this is the history of the host itself."""
         self.life, self.name, self.repository = life, name, repository
+        self.recorded = set()
+        self.scan()
+
+    def scan(self):
+        """Finds the records. Returns whether some have expired since the last call."""
+        def read_log():  # It fails if the daemon deletes an epoch meanwhile.
+            result = run("git", "-c", "safe.directory=*", "--git-dir", self.repository or self.life.host.history,
+                         "log", "--branches=main*", "-z", "--format=%P%n%B", check=False)
+            logs.append(result.stdout)
+            return result.returncode == 0
+
+        logs, before = [], self.recorded
+        wait_until(read_log, "Git reads the history")
+        log = logs[-1]
         # A commit without parents is only a tree.
         self.recorded, self.squashes, self.end = set(), [], 0
-        log = run("git", "-c", "safe.directory=*", "--git-dir", repository or life.host.history, "log",
-                  "--branches=main*", "-z", "--format=%P%n%B").stdout
         for commit in log.split("\0"):
             seq = re.search(r"^(After-)?Seq: (\d+)$", commit, re.MULTILINE)
             self.end = max(self.end, int(seq[2]) if seq else 0)
@@ -22,6 +34,7 @@ class Source:
             self.recorded.update([int(seq[2]), *records])
             if records:
                 self.squashes.append((records[0], records[-1]))
+        return not before <= self.recorded
 
     def ask(self, *arguments):
         return self.life.host.vxs(*(["-R", self.repository] if self.repository else []), *arguments, check=False)
