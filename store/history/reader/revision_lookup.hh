@@ -18,8 +18,8 @@ namespace vxs::store::reader {
 /// - For a time, the most likely candidate of locate_time().
 /// - For a commit ID, that commit.
 ///
-/// Errors: missing_moment() (before the first commit, expired, or a number in a gap), kNotFound
-/// (after the last commit, or unknown), kInvalid (ambiguous ID), kIo.
+/// Errors: missing_moment() (beyond either end, expired, or a number in a gap), kNotFound (an
+/// unknown ID), kInvalid (ambiguous ID), kIo.
 [[nodiscard]] Result<ObjectId> resolve_revision(const Repository& repository,
                                                 const Revision& revision);
 
