@@ -561,6 +561,7 @@ std::optional<EarlyExit> check_config(int argc, const char* const* argv,
   if (const auto usable = check_runtime_paths(*config); !usable)
     return config_error(usable.error().text());
   if (const auto error = find_pool_error(config->files)) return config_error(*error);
+  if (const auto error = find_missing_pool_file(*assignments)) return config_error(*error);
   const std::string prefix = std::string(kProgram) + ": ";
   std::string text;
   for (const std::string& warning : config->warnings)

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
+#include <filesystem>
 #include <functional>
 #include <set>
 #include <utility>
@@ -201,6 +202,21 @@ std::optional<std::string> find_pool_error(const ConfigFiles& files) {
   if (pool.ha_store.listen.empty()) return std::nullopt;
   if (const auto address = parse_address(pool.ha_store.listen); !address)
     return describe("ha-store.listen", address.error());
+  return std::nullopt;
+}
+
+std::optional<std::string> find_missing_pool_file(const std::vector<Assignment>& assignments) {
+  const PoolSettings pool = parse_pool_settings(assignments).settings;
+  for (const auto& [key, path] :
+       {std::pair("replication.ca", pool.ca), std::pair("replication.cert", pool.cert),
+        std::pair("replication.key", pool.key)}) {
+    std::error_code ignored;  // Only root may search the directory.
+    if (pool.etcd.empty() || path.empty() ||
+        std::filesystem::status(path, ignored).type() != std::filesystem::file_type::not_found)
+      continue;
+    return fmt::format("{}: invalid value '{}' for '{}': no such file",
+                       locate_key(assignments, key), protocol::escaped(path), key);
+  }
   return std::nullopt;
 }
 

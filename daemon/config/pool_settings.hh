@@ -59,5 +59,8 @@ struct ParsedPoolSettings {
 /// Returns the first fault in `files` for which vxenstored-replicate would fail, or nullopt. This
 /// includes the faults that it tolerates until it connects or listens, except in certificate files.
 [[nodiscard]] std::optional<std::string> find_pool_error(const ConfigFiles& files);
+/// Returns the error for the first certificate or key that does not exist, with its location.
+[[nodiscard]] std::optional<std::string> find_missing_pool_file(
+    const std::vector<Assignment>& assignments);
 
 }  // namespace vxs::config

@@ -49,20 +49,31 @@ void add_host_down(const PoolContents& pool, const PoolStore& host, const std::s
   if (member == nullptr ||
       add_host_apart(pool, *member, is_running_apart(pool.locks, host), status))
     return;
-  std::uint64_t locks = 0;
+  std::uint64_t locks = 0, saved_locks = 0;
   for (const auto& [disk, holders] : pool.locks.table) {
-    if (holders && std::ranges::count(*holders, host.name, &Holder::host) != 0) ++locks;
+    bool is_held = false, is_written = false;
+    for (const Holder& holder : holders.value_or(Holders{})) {
+      if (holder.host != host.name) continue;
+      is_held = true;
+      is_written = is_written || !holder.is_saved();
+    }
+    if (is_held) ++locks;
+    if (is_held && !is_written) ++saved_locks;
   }
-  status.add(
-      "pool-host-down",
-      fmt::format("{} {}. It last listed {}, and holds {}.", host.name, state,
-                  plural(host.vms.size(), "VM"), plural(locks, "disk lock")),
-      fmt::format(
-          "It may still be running VMs. Check the host and its vxenstored-replicate.service. "
-          "If it is dead, {}.",
-          locks == 0 ? fmt::format("repair it or run 'vxs pool remove {}'", host.name)
-                     : fmt::format("run 'vxs pool release {}' before you start its VMs elsewhere",
-                                   host.name)));
+  std::string remedy =
+      fmt::format("run 'vxs pool release {}' before you start its VMs elsewhere", host.name);
+  if (locks == 0) {
+    remedy = fmt::format("repair it or run 'vxs pool remove {}'", host.name);
+  } else if (locks == saved_locks) {
+    remedy = fmt::format(
+        "repair it, or give up its saved VMs with 'vxs pool release {} --disk DISK'", host.name);
+  }
+  status.add("pool-host-down",
+             fmt::format("{} {}. It last listed {}, and holds {}.", host.name, state,
+                         plural(host.vms.size(), "VM"), plural(locks, "disk lock")),
+             fmt::format("It may still be running VMs. Check the host and its "
+                         "vxenstored-replicate.service. If it is dead, {}.",
+                         remedy));
 }
 
 /// Returns whether the host is sending heartbeats. If the time in `key` is not current, either the

@@ -80,5 +80,15 @@ TEST(PoolSettings, ErrorsNameTheLineAndSuggestAKey) {
   EXPECT_EQ(error("history.max-size = 'much'\nreplication.journal = true"), std::nullopt);
 }
 
+TEST(PoolSettings, NamesACertificateThatDoesNotExist) {
+  const auto error = [](const std::string& text) {
+    return find_missing_pool_file(*list_assignments({{"/f", "[replication]\n" + text}}));
+  };
+  EXPECT_EQ(error("etcd = ['https://a']\nca = '/proc/self/ca.pem'"),
+            "/f:3: invalid value '/proc/self/ca.pem' for 'replication.ca': no such file");
+  EXPECT_EQ(error("etcd = ['https://a']\nca = '/proc/self/status'"), std::nullopt);
+  EXPECT_EQ(error("ca = '/proc/self/ca.pem'"), std::nullopt) << "the host is not in a pool";
+}
+
 }  // namespace
 }  // namespace vxs::config
