@@ -86,10 +86,12 @@ vxs_library(vxs_tool
     health/usage_format.cc
     web/access.cc
     web/command_response.cc
+    web/daemon_probe.cc
     web/listen.cc
     web/metrics_server.cc
     web/query.cc
     web/server.cc
+    web/time_zone.cc
     web/xen_tables.cc
   LINK vxs_client_query vxs_history vxs_history_writer vxs_ingest vxs_report_file vxs_transactions
     vxs_web_assets PkgConfig::libevent_extra)

@@ -23,7 +23,7 @@ class Blamer {
       : repository_(repository), path_(std::move(path)) {}
 
   /// Collects the nodes to blame.
-  Result<void> collect_nodes(const TreeView& tree) {
+  Result<void> collect_nodes(const TreeView& tree, bool with_descendants) {
     const auto top = VXS_TRY(tree.find(path_));
     if (!top) return {};
     std::vector<std::pair<std::string, HistoryNode>> stack{{path_, *top}};
@@ -35,6 +35,7 @@ class Blamer {
       auto meta = VXS_TRY(tree.meta(node));
       pending_.emplace(path, PendingNode{.index = nodes_.size(), .is_hidden = is_hidden});
       nodes_.push_back({path, std::move(value), std::move(meta.perms), {}, {}});
+      if (!with_descendants) break;
       auto children = VXS_TRY(tree.children_in_order(node));
       const std::string prefix = path == "/" ? path : path + "/";
       for (auto child = children.rbegin(); child != children.rend(); ++child) {
@@ -169,10 +170,10 @@ class Blamer {
 }  // namespace
 
 Result<std::vector<BlamedNode>> blame(const Repository& repository, const ObjectId& head,
-                                      const std::string& path) {
+                                      const std::string& path, bool with_descendants) {
   const auto commit = VXS_TRY(read_commit_head(repository, head));
   Blamer blamer(repository, path);
-  VXS_TRY(blamer.collect_nodes(TreeView(repository, commit.tree)));
+  VXS_TRY(blamer.collect_nodes(TreeView(repository, commit.tree), with_descendants));
   VXS_TRY(blamer.walk_history(head));
   return blamer.take_nodes();
 }

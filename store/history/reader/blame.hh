@@ -25,6 +25,7 @@ struct BlamedNode {
 /// not exist. Walks back through the history until every node is attributed. A change that is
 /// missing is represented by the boundary or gap commit after it. Errors: kIo.
 [[nodiscard]] Result<std::vector<BlamedNode>> blame(const Repository& repository,
-                                                    const ObjectId& head, const std::string& path);
+                                                    const ObjectId& head, const std::string& path,
+                                                    bool with_descendants = true);
 
 }  // namespace vxs::store::reader

@@ -9,6 +9,10 @@ void add_at_option(Command& command, std::string& revision) {
   command.add("--at", &revision, "Answer as of this revision, ignoring later changes").takes("REV");
 }
 
+void add_period_option(Command& command, bool& is_set) {
+  command.add("--period", &is_set, "With --json, first print the period that the list covers");
+}
+
 void add_by_option(Command& command, std::vector<std::string>& authors) {
   command.add("--by,--author", &authors, "Select by author (repeatable; alias: --author)")
       .takes("AUTHOR");

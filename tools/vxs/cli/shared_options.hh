@@ -13,6 +13,7 @@ namespace vxs::tools {
 
 /// Adds --at REV.
 void add_at_option(Command& command, std::string& revision);
+void add_period_option(Command& command, bool& is_set);
 /// Adds --by AUTHOR (selection/author_filter.hh).
 void add_by_option(Command& command, std::vector<std::string>& authors);
 /// Adds the FILTER operands and all options of `selection`.

@@ -22,6 +22,7 @@ namespace {
 
 struct BlameOptions {
   std::string path, revision;
+  bool no_children = false;
 };
 
 /// Such a commit has the result of changes that the history lacks, and does not name their authors.
@@ -161,9 +162,10 @@ int run(Context& context, const BlameOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
   const auto found = find_past_node(context, *repository, options.path, options.revision,
-                                    Extent::kSubtree, IfDestroyed::kUseLastState);
+                                    options.no_children ? Extent::kNode : Extent::kSubtree,
+                                    IfDestroyed::kUseLastState);
   if (!found) return report(context, found.error());
-  const auto nodes = reader::blame(*repository, found->commit, found->path);
+  const auto nodes = reader::blame(*repository, found->commit, found->path, !options.no_children);
   if (!nodes) return report(context, nodes.error());
   reader::VmLabels labels(*repository);
   BlameLines lines(context.out, labels, found->path);
@@ -185,6 +187,7 @@ Command blame_command() {
   BlameOptions& options = command.runs<BlameOptions>(run);
   command.add("PATH", &options.path, "Xenstore path").required();
   add_at_option(command, options.revision);
+  command.add("--no-children", &options.no_children, "Show only the node itself");
   command.use_pager();
   command.declare(kReadsHistory);
   command.examples = {"vxs blame /local/domain/0/backend/vif/1/0",

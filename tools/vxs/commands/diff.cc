@@ -160,10 +160,23 @@ Result<void> note_overwrites(Context& context, const reader::Repository& reposit
   return {};
 }
 
+/// Whether both operands are VMs, and neither is also a revision.
+bool names_two_vms(const reader::Repository& repository, const DiffOptions& options) {
+  const auto is_only_vm = [&](const std::string& text) {
+    if (reader::parse_simple_revision(text)) return false;
+    const auto revision = reader::parse_revision(repository, text);
+    return !revision && revision.error().kind == Error::Kind::kInvalid && find_vm(repository, text);
+  };
+  return options.path.empty() && !options.to.empty() && !reader::split_range(options.from) &&
+         is_only_vm(options.from) && is_only_vm(options.to);
+}
+
 int run(Context& context, const DiffOptions& raw_options) {
-  if (raw_options.starts) return diff_starts(context, raw_options.from, raw_options.to);
-  const auto repository = open_history(context);
+  bool is_current = false;
+  const auto repository = open_history(context, &is_current);
   if (!repository) return report(context, repository.error());
+  if (raw_options.starts || names_two_vms(*repository, raw_options))
+    return diff_starts(context, *repository, is_current, raw_options.from, raw_options.to);
   const auto expanded = expand_operands(*repository, raw_options);
   if (!expanded) return report(context, expanded.error());
   const DiffOptions& options = *expanded;
@@ -217,18 +230,18 @@ int run(Context& context, const DiffOptions& raw_options) {
 Command diff_command() {
   Command command("diff", "Compare two revisions or two VM starts");
   DiffOptions& options = command.runs<DiffOptions>(run);
-  command.add("A", &options.from, "Old REV, or a range A..B; with --starts, a VM").required();
-  command.add("B", &options.to, "New REV (default: HEAD); with --starts, a VM");
+  command.add("A", &options.from, "Old REV, a range A..B, or a VM").required();
+  command.add("B", &options.to, "New REV (default: HEAD), or a second VM");
   command.add("PATH", &options.path, "Compare only this subtree");
   command
       .add("--starts", &options.starts,
-           "Compare the starts of VMs A and B, such as a good and a failed one")
+           "Compare the starts of VMs A and B, even if they are also revisions")
       .needs("B")
       .excludes("PATH");
   command.use_pager();
   command.declare(kReadsHistory);
   command.examples = {"vxs diff HEAD~3", "vxs diff 10..20", "vxs diff yesterday /tool",
-                      "vxs diff --starts web1 mail1"};
+                      "vxs diff web1 mail1"};
   return command;
 }
 

@@ -274,11 +274,9 @@ std::vector<Difference> compare(const StartSnapshot& good, const StartSnapshot& 
 
 }  // namespace
 
-int diff_starts(Context& context, const std::string& first_vm, const std::string& second_vm) {
-  bool is_current = false;
-  const auto repository = open_history(context, &is_current);
-  if (!repository) return report(context, repository.error());
-  const auto investigator = Investigator::open(context, *repository, is_current);
+int diff_starts(Context& context, const reader::Repository& repository, bool is_current,
+                const std::string& first_vm, const std::string& second_vm) {
+  const auto investigator = Investigator::open(context, repository, is_current);
   if (!investigator) return report(context, investigator.error());
   const auto first = investigator->find(first_vm);
   if (!first) return report(context, first.error());
@@ -286,11 +284,11 @@ int diff_starts(Context& context, const std::string& first_vm, const std::string
   if (!second) return report(context, second.error());
   StartSnapshot good(*first), bad(*second);
   for (StartSnapshot* const snapshot : {&good, &bad}) {
-    if (const auto result = snapshot->read(*repository); !result)
+    if (const auto result = snapshot->read(repository); !result)
       return report(context, result.error());
   }
   const std::vector<Difference> differences = compare(good, bad);
-  const auto source = reader::history_source(*repository).value_or(store::HistorySource());
+  const auto source = reader::history_source(repository).value_or(store::HistorySource());
   for (const auto& [key, node] : good.nodes()) {
     const auto other = bad.nodes().find(key);
     if (other == bad.nodes().end() || other->second.value != node.value ||

@@ -8,7 +8,8 @@
 
 namespace vxs::tools {
 
-/// Takes two VM arguments. Returns the exit code.
-int diff_starts(Context& context, const std::string& first_vm, const std::string& second_vm);
+/// Takes the results of open_history(), and two VM arguments. Returns the exit code.
+int diff_starts(Context& context, const reader::Repository& repository, bool is_current,
+                const std::string& first_vm, const std::string& second_vm);
 
 }  // namespace vxs::tools

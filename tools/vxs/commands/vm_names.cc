@@ -25,6 +25,8 @@ bool is_guest_name_key(const store::CommitKey& key) {
   return key.is_node() && xen::is_domain_name_path(key.text) && xen::parse(key.text).domid != 0;
 }
 
+DomId domid_of(std::string_view path) { return xen::parse(path).domid.value_or(0); }
+
 class NameLister {
  public:
   NameLister(Context& context, std::uint64_t limit, const reader::Repository& repository)
@@ -34,7 +36,7 @@ class NameLister {
     const auto newest = VXS_TRY(reader::read_commit_head(repository_, head));
     const auto existing =
         VXS_TRY(reader::list_named_guests({repository_, newest.tree}, newest.seq));
-    for (const reader::NamedGuest& guest : existing) add(guest.name);
+    for (const reader::NamedGuest& guest : existing) add(guest.name, guest.domid);
     Result<void> status;
     const auto visit_part = [&](const store::IndexPart& part, std::size_t first,
                                 const reader::CommitIdLookup& id_of) {
@@ -44,7 +46,7 @@ class NameLister {
     VXS_TRY(reader::walk_index_parts(repository_, head, visit_part));
     if (!status || is_done()) return status;
     const auto unindexed = VXS_TRY(reader::list_guests_in_snapshots(repository_, head));
-    for (const reader::NamedGuest& guest : unindexed) add(guest.name);
+    for (const reader::NamedGuest& guest : unindexed) add(guest.name, guest.domid);
     if (seen_.empty()) return no_results(repository_, {}, "no named VMs in the history");
     return note_missing(context_, repository_, {});
   }
@@ -72,7 +74,8 @@ class NameLister {
       if (paths.size() == 1 && names.size() == 1 && !names.begin()->ends_with(store::kEllipsis)) {
         const std::string_view name = *names.begin();
         add(name.starts_with('"') ? protocol::unescape(name.substr(1, name.size() - 2)).value_or("")
-                                  : std::string(name));
+                                  : std::string(name),
+            domid_of(*paths.begin()));
         continue;
       }
       for (const std::string_view path : paths) {
@@ -87,16 +90,17 @@ class NameLister {
     const auto node = VXS_TRY(tree.find(path));
     if (!node) return {};
     const auto name = VXS_TRY(tree.value(*node));
-    add(name);
+    add(name, domid_of(path));
     return {};
   }
 
-  void add(const std::string& name) {
+  void add(const std::string& name, DomId domid) {
     // A name that vxs does not display, such as "dom3", does not identify a VM either.
     if (store::format_vm_name(name).empty() || is_done() || !seen_.insert(name).second) return;
     if (context_.json()) {
       Json json;
       add_bytes(json, "vm", name);
+      json["vm_label"] = reader::vm_label(store::format_vm_name(name), domid);
       context_.out.write(json_line("vm_name", std::move(json)));
     } else {
       context_.out.write(escape_line_breaks(name) + '\n');

@@ -28,16 +28,19 @@
 #include "tools/vxs/diagnosis/orphans.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
+#include "tools/vxs/output/limit_json.hh"
 
 namespace vxs::tools {
 namespace {
 
 struct VmsOptions {
   std::string vm;  ///< default: all VMs
-  std::string since, at;
+  std::string since, until, at;
   std::uint64_t limit = 0;  ///< 0: no limit
   bool orphans = false;     ///< list only VMs with orphaned nodes
-  bool names = false;       ///< print only the names
+  bool failed = false, existing = false;
+  bool period = false;
+  bool names = false;  ///< print only the names
 };
 
 constexpr std::size_t kLabelWidth = 18;
@@ -88,8 +91,12 @@ class VmLister {
         tree_(repository, investigator.head().tree) {}
 
   Result<void> run() {
-    const auto since = VXS_TRY(parse_since(repository_, options_.since));
-    InstanceQuery query{.after_seq = since.seq, .since_us = since.time_us};
+    const reader::LogFilter range = VXS_TRY(select_range());
+    InstanceQuery query{.after_seq = range.after_seq,
+                        .since_us = range.since_us,
+                        .up_to_seq = range.up_to_seq,
+                        .until_us = range.until_us};
+    if (options_.existing) query.after_seq = std::max(query.after_seq, investigator_.head().seq);
     if (xen::is_uuid(options_.vm)) {
       instances_ =
           VXS_TRY(reader::find_vms_by_uuid(repository_, investigator_.head().id, options_.vm));
@@ -103,6 +110,8 @@ class VmLister {
       query.domids = {*domid};
     } else if (options_.orphans) {
       query.domids = VXS_TRY(domids_with_orphans());
+    } else if (!options_.vm.empty() && options_.vm == reader::vm_name_in(tree_, 0)) {
+      query.domids = {0};
     } else {
       query.name = options_.vm;
     }
@@ -112,12 +121,14 @@ class VmLister {
         return context_.out.is_open() && !is_full();
       }));
     }
-    const bool lists_all = options_.orphans && options_.vm.empty() && options_.since.empty();
+    const bool lists_all = options_.orphans && options_.vm.empty() && options_.since.empty() &&
+                           options_.until.empty() && !options_.failed;
     if (lists_all && !is_full()) VXS_TRY(print_unclaimed_orphans());
     const reader::ChainQuery searched{
-        .after_seq = std::max(since.seq, is_full() ? listed_after_seq_ : 0),
-        .up_to_seq = investigator_.head().seq,
-        .since_us = since.time_us};
+        .after_seq = std::max(range.after_seq, is_full() ? listed_after_seq_ : 0),
+        .up_to_seq = std::min(investigator_.head().seq, range.up_to_seq.value_or(~Seq{0})),
+        .since_us = range.since_us,
+        .until_us = range.until_us};
     if (count_ != 0) return note_missing(context_, repository_, searched);
     const auto source = VXS_TRY(reader::history_source(repository_));
     if (options_.orphans && source.is_partial) {
@@ -136,10 +147,41 @@ class VmLister {
   }
 
  private:
+  /// Resolves --since and --until, and prints the result for --period.
+  Result<reader::LogFilter> select_range() {
+    reader::LogFilter range;
+    VXS_TRY(set_range(repository_, options_.since, options_.until, range));
+    const auto start_us = range.since_us ? range.since_us : time_of_change(range.after_seq);
+    const auto end_us =
+        range.until_us ? range.until_us : time_of_change(range.up_to_seq.value_or(0));
+    const bool is_reversed = range.after_seq != 0 && range.up_to_seq
+                                 ? *range.up_to_seq < range.after_seq
+                                 : start_us && end_us && *end_us < *start_us;
+    if (is_reversed) {
+      return invalid(fmt::format("invalid range from '{}' to '{}': it ends before it starts",
+                                 options_.since, options_.until));
+    }
+    if (options_.period && context_.json()) context_.out.write(period_json_line(start_us, end_us));
+    return range;
+  }
+
+  /// Returns nullopt for 0, and if the history lacks the change or its time.
+  [[nodiscard]] std::optional<std::int64_t> time_of_change(Seq seq) const {
+    if (seq == 0) return std::nullopt;
+    const auto commit =
+        find_revision(repository_, fmt::format("#{}", seq)).and_then([&](const auto& id) {
+          return reader::read_commit(repository_, id);
+        });
+    return commit && commit->source().has_times() ? std::optional(commit->time_us) : std::nullopt;
+  }
+
   [[nodiscard]] bool is_full() const { return options_.limit != 0 && count_ >= options_.limit; }
 
   [[nodiscard]] bool matches(const Instance& instance) const {
     const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
+    if (options_.failed && instance.diagnosis.verdict() != diagnosis::Verdict::kFailed)
+      return false;
+    if (options_.existing && vm.ended_at) return false;
     if (!instances_.empty()) {
       return std::ranges::any_of(instances_, [&](const reader::DomainInstance& found) {
         return found.domid == vm.domid && instance.first_seq <= found.to_seq &&
@@ -307,7 +349,8 @@ class VmLister {
 
 int run(Context& context, const VmsOptions& raw_options) {
   VmsOptions options = raw_options;
-  if (options.at.empty() && options.since.empty()) require_vm(context, options.vm);
+  if (options.at.empty() && options.since.empty() && options.until.empty())
+    require_vm(context, options.vm);
   bool is_current = false;
   const auto repository = open_history(context, &is_current);
   if (!repository) return report(context, repository.error());
@@ -336,16 +379,25 @@ Command vms_command() {
   command.add("VM", &options.vm, "List only the instances of this VM");
   command.add("--since", &options.since, "List only VMs that existed after this revision")
       .takes("REV");
+  command.add("--until", &options.until, "List only VMs that were created up to this revision")
+      .takes("REV");
   add_at_option(command, options.at);
+  add_period_option(command, options.period);
+  command.add("--failed", &options.failed, "List only VMs that have failed");
+  command.add("--existing", &options.existing, "List only VMs that have not been destroyed");
   command.add("-n,--limit", &options.limit, "List at most COUNT VMs (0: all)").takes("COUNT");
   command.add("--orphans", &options.orphans, "List the nodes that destroyed VMs have left behind");
   command.add("--names", &options.names, "Print each name once, existing VMs first; this is faster")
       .excludes("VM")
       .excludes("--since")
+      .excludes("--until")
+      .excludes("--failed")
+      .excludes("--existing")
       .excludes("--orphans");
   command.use_pager();
   command.declare(kReadsHistory);
-  command.examples = {"vxs vms --since today", "vxs vms web1", "vxs vms --orphans"};
+  command.examples = {"vxs vms --since today", "vxs vms web1", "vxs vms --failed",
+                      "vxs vms --orphans"};
   return command;
 }
 

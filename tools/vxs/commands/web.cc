@@ -133,8 +133,10 @@ int run(Context& context, const WebOptions& options) {
   // Lower the priority, so that the web UI does not take CPU time from the daemon and the guests.
   constexpr int kNiceIncrement = 10;
   (void)!::nice(kNiceIncrement);
+  const bool is_saved = !context.common.repository.empty() || context.source.is_temporary();
   web::Server server(std::move(listener->socket), token, subprocess_args(context.common),
-                     can_select_hosts(context, *location) ? *host : "");
+                     can_select_hosts(context, *location) ? *host : "",
+                     is_saved ? "" : location->socket);
   print_instructions(context, *location, *listener, *host, token);
   server.run();
   if (!listener->path.empty()) ::unlink(listener->path.c_str());

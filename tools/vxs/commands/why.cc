@@ -28,6 +28,7 @@
 #include "tools/vxs/diagnosis/orphans.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
+#include "tools/vxs/output/limit_json.hh"
 #include "tools/vxs/pool/itinerary_format.hh"
 
 namespace vxs::tools {
@@ -37,6 +38,7 @@ struct WhyOptions {
   std::string vm;                   ///< default: list the problems of all VMs
   std::vector<std::string> device;  ///< one or two words ("vif0", "vif 0"); default: all devices
   std::string at, since;
+  bool period = false;
 };
 
 using diagnosis::Verdict;
@@ -230,7 +232,7 @@ class HostOverview {
         investigator_(investigator),
         at_(std::move(at)) {}
 
-  Result<Verdict> run(const std::string& since_text) {
+  Result<Verdict> run(const std::string& since_text, bool prints_period) {
     const auto since = VXS_TRY(parse_since(repository_, since_text));
     InstanceQuery query{.after_seq = since.seq, .since_us = since.time_us};
     // Someone who ingests a log wants to know about all of it.
@@ -269,9 +271,11 @@ class HostOverview {
         VXS_TRY(investigator_.missing({.after_seq = since.seq, .since_us = since_us}));
     if (problems_.empty()) check_period(missing, since_text.empty(), since_us);
     if (context_.json()) {
+      if (prints_period) context_.out.write(period_json_line(since_us, {}, summarise(since_us)));
       VXS_TRY(write_json());
     } else {
-      write_summary(since_us);
+      const bool is_healthy = problems_.empty() && context_.limits.decisive() == nullptr;
+      write_wrapped(context_.out, is_healthy ? Colour::kGreen : Colour::kBold, summarise(since_us));
       VXS_TRY(write_text());
       if (!investigator_.zombies().empty())
         write_wrapped(context_.out, Colour::kYellow,
@@ -321,7 +325,7 @@ class HostOverview {
     return {};
   }
 
-  void write_summary(std::optional<std::int64_t> since_us) const {
+  [[nodiscard]] std::string summarise(std::optional<std::int64_t> since_us) const {
     std::vector<std::string> counts;
     for (const auto& [verdict, text] :
          {std::pair(Verdict::kFailed, "failed"), std::pair(Verdict::kUnknown, "unknown"),
@@ -336,12 +340,10 @@ class HostOverview {
     const bool is_known = context_.limits.decisive() == nullptr;
     if (counts.empty())
       counts.emplace_back(is_known ? "No problems" : "Unknown: no recorded problem");
-    write_wrapped(
-        context_.out, problems_.empty() && is_known ? Colour::kGreen : Colour::kBold,
-        fmt::format(
-            "{} among {}{}{}", fmt::join(counts, ", "), is_cut_short ? "the newest " : "",
-            plural(vm_count_, "VM"),
-            since_us ? " since " + format_timestamp_ms(*since_us).substr(0, kMinutesLength) : ""));
+    return fmt::format(
+        "{} among {}{}{}", fmt::join(counts, ", "), is_cut_short ? "the newest " : "",
+        plural(vm_count_, "VM"),
+        since_us ? " since " + format_timestamp_ms(*since_us).substr(0, kMinutesLength) : "");
   }
 
   Result<void> write_text() const {
@@ -422,7 +424,8 @@ int run(Context& context, const WhyOptions& raw_options) {
   const auto verdict = [&] {
     if (is_pool_wide) return explain_vm_in_pool(context, investigator, options);
     if (!options.vm.empty()) return explain_vm(context, *investigator, options);
-    return HostOverview(context, *repository, *investigator, options.at).run(options.since);
+    return HostOverview(context, *repository, *investigator, options.at)
+        .run(options.since, options.period);
   }();
   if (verdict && options.vm.empty() && !context.json() && is_pool_selected(context)) {
     write_wrapped(context.out, Colour::kYellow,
@@ -460,6 +463,7 @@ Command why_command() {
            "last 75 VMs)")
       .takes("REV")
       .excludes("VM");
+  add_period_option(command, options.period);
   command.use_pager();
   command.declare(kReadsHistory);
   command.examples = {"vxs why", "vxs why web1", "vxs why web1 vif0", "vxs why web1 --at 07:24"};

@@ -251,6 +251,14 @@ EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabe
     return summary;
   }
   summary.is_error = std::ranges::any_of(parts.changes, reports_error);
+  // The message lists only the first changes, but its subject was made from all of them.
+  if (!view.complete() && action.kind != ChangeDescription::Kind::kOperation) {
+    std::string_view subject = store::subject_action(commit.subject);
+    if (commit.is_merge() || commit.is_failed_transaction())
+      subject = store::subject_action(subject);
+    summary.description = subject;
+    return summary;
+  }
   if (action.domid && !(parts.origin.command.empty() && *action.domid == parts.origin.domid)) {
     summary.vm = label(*action.domid);
   }
@@ -269,7 +277,7 @@ EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabe
       break;
     case ChangeDescription::Kind::kNodes:
     case ChangeDescription::Kind::kNone:
-      summary.description = store::summarise_nodes(parts) + (view.complete() ? "" : " and more");
+      summary.description = store::summarise_nodes(parts);
   }
   return summary;
 }

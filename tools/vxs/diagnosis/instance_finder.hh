@@ -59,6 +59,9 @@ struct InstanceQuery {
   // Instances that ended before these bounds are skipped.
   Seq after_seq = 0;
   std::optional<std::int64_t> since_us{};
+  // Instances that were created after these bounds are skipped.
+  std::optional<Seq> up_to_seq{};
+  std::optional<std::int64_t> until_us{};
   /// Once this many instances have been found, those that ended before them are skipped too.
   std::optional<std::size_t> max_recent{};
   /// Ends the scan after about this many commits, and skips the instances that started earlier.

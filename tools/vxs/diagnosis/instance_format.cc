@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "store/history/format/message_parts.hh"
 #include "store/history/reader/revision.hh"
 #include "store/history/reader/vm.hh"
@@ -70,7 +72,22 @@ Json device_json(const diagnosis::Device& device) {
   return json;
 }
 
-Json operation_json(const diagnosis::Operation& operation, const SpanMedians& medians) {
+/// Explains a span that has failed or is waiting. One of `findings` may know more than the span,
+/// such as the fate of a driver domain.
+std::string_view span_message(const diagnosis::Span& span,
+                              const std::vector<diagnosis::Finding>& findings) {
+  using State = diagnosis::Span::State;
+  const auto found = std::ranges::find_if(findings, [&](const diagnosis::Finding& finding) {
+    const bool has_failed = finding.verdict == diagnosis::Verdict::kFailed;
+    return finding.device == span.device &&
+           (has_failed ? span.state == State::kFailed && finding.at.seq == span.failure_seq
+                       : span.state == State::kWaiting);
+  });
+  return found == findings.end() ? span.failure : found->message;
+}
+
+Json operation_json(const diagnosis::Operation& operation,
+                    const std::vector<diagnosis::Finding>& findings, const SpanMedians& medians) {
   Json json{{"kind", name_of(operation.kind)}};
   add_text(json, "device", operation.device);
   json["start_time"] = format_utc_time(operation.start_us());
@@ -86,6 +103,7 @@ Json operation_json(const diagnosis::Operation& operation, const SpanMedians& me
     item["median_us"] = or_null(medians.median_us(operation, span));
     item["seq"] = span.seq;
     item["state"] = name_of(span.state);
+    add_text(item, "message", span_message(span, findings));
   }
   return json;
 }
@@ -134,7 +152,7 @@ Json diagnosis_json(const diagnosis::Diagnosis& diagnosis, const SpanMedians& me
   for (const std::string& note : diagnosis.notes)
     add_bytes(json["notes"].emplace_back(), "message", note);
   for (const diagnosis::Operation& operation : diagnosis.operations)
-    json["operations"].push_back(operation_json(operation, medians));
+    json["operations"].push_back(operation_json(operation, diagnosis.findings, medians));
   for (const Dependent& dependent : dependents) {
     Json& item = json["dependents"].emplace_back();
     add_text(item, "vm", dependent.name);

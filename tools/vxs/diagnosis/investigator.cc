@@ -39,6 +39,14 @@ bool is_real_vm(const Lifecycle& vm) {
   return vm.built_at || !vm.name.empty() || !vm.devices.empty();
 }
 
+Result<bool> is_created_later(const reader::Repository& repository,
+                              const InstanceLocation& location, const InstanceQuery& query) {
+  if (query.up_to_seq && location.first_seq > *query.up_to_seq) return true;
+  if (!query.until_us || location.first_seq == 0) return false;
+  const auto first = VXS_TRY(reader::read_commit_head(repository, location.first_commit.id));
+  return first.time_us > *query.until_us;
+}
+
 LiveDomains find_live_domains(const Context& context) {
   const auto location = context.source.location();
   const auto& daemon = context.source.daemon();
@@ -179,6 +187,7 @@ Result<void> Investigator::for_each(const InstanceQuery& query,
   InstanceLinker linker(*repository_, head_.id, now_us_, depth);
   return find_instances(
       *repository_, head_, query, [&](const InstanceLocation& location) -> Result<bool> {
+        if (VXS_TRY(is_created_later(*repository_, location, query))) return true;
         auto instance = VXS_TRY(linker.diagnose(location));
         if (instance) add_context(*common_, live_, *instance);
         return instance && is_real_vm(instance->diagnosis.vm) ? visit(*instance) : true;

@@ -14,7 +14,7 @@ namespace {
 
 namespace reader = store::reader;
 
-std::string missing_json_line(const reader::MissingRange& range) {
+std::string missing_json_line(const reader::MissingRange& range, const std::string& message) {
   Json causes = Json::array();
   for (const store::LossCause cause : range.causes())
     causes.push_back(snake_case(loss_info(cause).name));
@@ -25,7 +25,8 @@ std::string missing_json_line(const reader::MissingRange& range) {
       {"end_time", reader::format_utc_time(range.end_us)},
       {"is_gap", range.is_gap},
       {"causes", causes},
-      {"reason", range.reason()}};
+      {"reason", range.reason()},
+      {"message", message}};
   return json_line(range.has_expired() ? "expired" : "missing", json);
 }
 
@@ -41,7 +42,7 @@ std::string ambiguity_json_line(const reader::TimePosition& position, const std:
 
 std::string limit_json_line(const reader::Limit& limit) {
   if (const auto* const range = std::any_cast<reader::MissingRange>(&limit.subject))
-    return missing_json_line(*range);
+    return missing_json_line(*range, limit.message);
   if (const auto* const position = std::any_cast<reader::TimePosition>(&limit.subject))
     return ambiguity_json_line(*position, limit.message);
   if (const auto* const omitted = std::any_cast<reader::OmittedAttempts>(&limit.subject)) {
@@ -53,6 +54,16 @@ std::string limit_json_line(const reader::Limit& limit) {
   return limit.kind == reader::Limit::Kind::kSearch
              ? json_line("search_note", {{"message", limit.message}})
              : "";
+}
+
+std::string period_json_line(std::optional<std::int64_t> start_us,
+                             std::optional<std::int64_t> end_us, std::string_view summary) {
+  const auto time = [](std::optional<std::int64_t> us) {
+    return us ? Json(reader::format_utc_time(*us)) : Json();
+  };
+  return json_line(
+      "period",
+      {{"start_time", time(start_us)}, {"end_time", time(end_us)}, {"summary", or_null(summary)}});
 }
 
 std::string unknown_json_line(const reader::Limit& limit, const std::string& hint) {

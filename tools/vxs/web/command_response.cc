@@ -17,10 +17,12 @@ namespace vxs::web {
 namespace {
 
 constexpr std::size_t kChunkBytes = 32 << 10;
-constexpr std::size_t kMaxStderrBytes = 4 << 10;
+constexpr std::size_t kMaxStderrBytes = 32 << 10;
 /// Interval at which a response sends an empty line, so that each side notices if the other has
 /// disconnected.
 constexpr timeval kKeepaliveInterval{5, 0};
+/// A change of the daemon takes up to two intervals to reach the page.
+constexpr timeval kPulseInterval{3, 0};
 /// Connection timeout while the child runs. It is long because evhttp closes a connection on which
 /// the client sends nothing, even while a response is being streamed.
 constexpr int kStreamTimeoutSeconds = 86'400;
@@ -43,13 +45,15 @@ std::string own_program() {
 }
 
 /// Starts another vxs process. Its input is an empty pipe, because a chroot may lack /dev/null.
-Result<Subprocess> start_vxs(std::vector<std::string> args, int stdout_fd, int stderr_fd) {
+Result<Subprocess> start_vxs(const CommandRequest& command, int stdout_fd, int stderr_fd) {
   const Pipe input = VXS_TRY(make_pipe());
-  return Subprocess::start({.arguments = std::move(args),
-                            .program = own_program(),
-                            .descriptors = {{STDIN_FILENO, input.read_end.get()},
-                                            {STDOUT_FILENO, stdout_fd},
-                                            {STDERR_FILENO, stderr_fd}}});
+  Subprocess::Options options{.arguments = command.args,
+                              .program = own_program(),
+                              .descriptors = {{STDIN_FILENO, input.read_end.get()},
+                                              {STDOUT_FILENO, stdout_fd},
+                                              {STDERR_FILENO, stderr_fd}}};
+  if (!command.time_zone.empty()) options.environment["TZ"] = command.time_zone;
+  return Subprocess::start(options);
 }
 
 /// Maps a vxs exit code (tools/vxs/context/exit_code.hh) to an HTTP status.
@@ -61,13 +65,13 @@ int http_status(int exit_code) {
 
 }  // namespace
 
-CommandResponse::CommandResponse(event_base* base, evhttp_request* request,
-                                 std::vector<std::string> args, std::function<void()> on_done)
-    : request_(request), on_done_(std::move(on_done)) {
+CommandResponse::CommandResponse(event_base* base, evhttp_request* request, CommandRequest command,
+                                 std::function<void()> on_done)
+    : request_(request), on_done_(std::move(on_done)), pulse_(std::exchange(command.pulse, {})) {
   Pipe stdout_pipe = value_or_throw(make_pipe());
   Pipe stderr_pipe = value_or_throw(make_pipe());
-  child_ = value_or_throw(
-      start_vxs(std::move(args), stdout_pipe.write_end.get(), stderr_pipe.write_end.get()));
+  child_ =
+      value_or_throw(start_vxs(command, stdout_pipe.write_end.get(), stderr_pipe.write_end.get()));
   stdout_pipe_ = std::move(stdout_pipe.read_end);
   stderr_pipe_ = std::move(stderr_pipe.read_end);
   stdout_ready_.reset(event_new(
@@ -85,13 +89,13 @@ CommandResponse::CommandResponse(event_base* base, evhttp_request* request,
   keepalive_timer_.reset(event_new(
       base, -1, EV_PERSIST,
       [](evutil_socket_t, short, void* self) {
-        auto& response = *static_cast<CommandResponse*>(self);
-        if (!response.is_sending_) response.send("\n");
+        static_cast<CommandResponse*>(self)->send_keepalive();
       },
       this));
   event_add(stdout_ready_.get(), nullptr);
   event_add(stderr_ready_.get(), nullptr);
-  event_add(keepalive_timer_.get(), &kKeepaliveInterval);
+  event_add(keepalive_timer_.get(), pulse_ ? &kPulseInterval : &kKeepaliveInterval);
+  if (pulse_) pulse_();  // Sends the first query.
   evhttp_connection* const connection = evhttp_request_get_connection(request);
   evhttp_connection_set_timeout(connection, kStreamTimeoutSeconds);
   evhttp_connection_set_closecb(
@@ -136,6 +140,7 @@ void CommandResponse::send(std::string_view bytes) {
   if (!headers_sent_) evhttp_send_reply_start(request_, HTTP_OK, "OK");
   headers_sent_ = true;
   is_sending_ = true;
+  is_within_line_ = !bytes.ends_with('\n');
   const Buffer buffer(evbuffer_new());
   evbuffer_add(buffer.get(), bytes.data(), bytes.size());
   evhttp_send_reply_chunk_with_cb(
@@ -146,6 +151,11 @@ void CommandResponse::send(std::string_view bytes) {
         if (response.stdout_ready_) event_add(response.stdout_ready_.get(), nullptr);
       },
       this);
+}
+
+void CommandResponse::send_keepalive() {
+  if (is_sending_ || is_within_line_) return;
+  send((pulse_ ? nlohmann::json{{"pulse", pulse_()}}.dump() : "") + '\n');
 }
 
 std::string CommandResponse::format_final_line(int exit_code) const {
@@ -159,17 +169,19 @@ std::string CommandResponse::format_final_line(int exit_code) const {
     }
   }
   while (text.ends_with('\n')) text.pop_back();
-  if (text.empty() && (exit_code == 0 || headers_sent_)) return {};
-  if (text.empty()) text = "vxs exited without output";
+  const bool has_died = exit_code == tools::kExitUnavailable;
+  if (text.empty() && !has_died && (exit_code == 0 || headers_sent_)) return {};
+  if (text.empty()) text = "vxs exited without a complete answer";
   // An answer that is unknown has its reason among the objects.
   const bool has_answer = exit_code == 0 || (headers_sent_ && exit_code >= tools::kExitInProgress);
-  const nlohmann::json line{{has_answer ? "note" : "error", text}};
-  return line.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + '\n';
+  const nlohmann::json line{{has_answer ? "note" : "error", text}, {"exit_status", exit_code}};
+  return (is_within_line_ ? "\n" : "") +
+         line.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + '\n';
 }
 
 void CommandResponse::finish() {
   const int status = child_->wait();
-  const int exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : 3;
+  const int exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : tools::kExitUnavailable;
   const std::string line = format_final_line(exit_code);
   evhttp_request* const request = std::exchange(request_, nullptr);
   evhttp_connection* const connection = evhttp_request_get_connection(request);

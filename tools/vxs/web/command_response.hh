@@ -15,19 +15,27 @@ struct evhttp_request;
 
 namespace vxs::web {
 
+struct CommandRequest {
+  std::vector<std::string> args;  ///< Including the program name.
+  std::string time_zone{};        ///< The child's TZ, or empty for that of this process.
+  /// If set, the response has the line {"pulse": pulse()} every few seconds.
+  std::function<std::string()> pulse{};
+};
+
 /// The response body is the JSON Lines output of `vxs --json`. Anything that the child writes to
-/// stderr is appended as a final object: {"error": ...} if it failed, otherwise {"note": ...}. If
-/// the child fails before any output has been sent, the HTTP status also reflects the failure.
+/// stderr is appended as a final object: {"error": ...} if it failed, otherwise {"note": ...}, with
+/// its "exit_status". If the child fails before any output has been sent, the HTTP status also
+/// reflects the failure.
 ///
 /// A slow client applies backpressure to the child, and the child is killed when the client
 /// disconnects. Not thread-safe: use it only on the thread that runs `base`.
 class CommandResponse {
  public:
-  /// Starts the child. `args` includes the program name. `on_done` is called once, when the
+  /// Starts the child. `on_done` is called once, when the
   /// response is complete or the client has disconnected, and may destroy this object. Throws
   /// std::system_error if the child cannot be started, in which case the caller remains responsible
   /// for `request`.
-  CommandResponse(event_base* base, evhttp_request* request, std::vector<std::string> args,
+  CommandResponse(event_base* base, evhttp_request* request, CommandRequest command,
                   std::function<void()> on_done);
   /// Kills the child if it is still running.
   ~CommandResponse();
@@ -38,6 +46,7 @@ class CommandResponse {
   void read_stdout();
   void read_stderr();
   void send(std::string_view bytes);
+  void send_keepalive();
   void finish();
   void handle_disconnect();
   /// Returns the final "error" or "note" line of the response, or "" if none is needed.
@@ -45,11 +54,13 @@ class CommandResponse {
 
   evhttp_request* request_;  ///< Null once the response is complete or the client has disconnected.
   std::function<void()> on_done_;
+  std::function<std::string()> pulse_;
   Descriptor stdout_pipe_, stderr_pipe_;
   Event stdout_ready_, stderr_ready_, keepalive_timer_;
   std::string stderr_text_;
   bool headers_sent_ = false;
   bool is_sending_ = false;  ///< The last chunk has not yet been written to the socket.
+  bool is_within_line_ = false;
   std::optional<Subprocess> child_;
 };
 

@@ -21,9 +21,11 @@ struct Endpoint {
 };
 
 constexpr std::array kEndpoints{
-    Endpoint{
-        .name = "vms", .options = "since at limit", .flags = "orphans names", .operands = "vm"},
-    Endpoint{.name = "why", .options = "since at", .operands = "vm device"},
+    Endpoint{.name = "vms",
+             .options = "since until at limit",
+             .flags = "failed existing orphans names period",
+             .operands = "vm"},
+    Endpoint{.name = "why", .options = "since at", .flags = "period", .operands = "vm device"},
     Endpoint{.name = "log",
              .options = "since until by vm op value limit",
              .flags = "patch follow graph failed overwrites races transactions",
@@ -32,7 +34,7 @@ constexpr std::array kEndpoints{
     Endpoint{.name = "ls", .options = "at depth", .operands = "path"},
     Endpoint{.name = "read", .options = "at", .operands = "path"},
     Endpoint{.name = "diff", .flags = "starts", .operands = "from to path"},
-    Endpoint{.name = "blame", .options = "at", .operands = "path"},
+    Endpoint{.name = "blame", .options = "at", .flags = "no-children", .operands = "path"},
     Endpoint{.name = "top",
              .options = "since until by vm op value limit intervals",
              .operands = "grouping path"},

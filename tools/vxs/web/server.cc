@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <csignal>
+#include <memory>
 #include <nlohmann/json.hpp>
 #include <stdexcept>
 #include <system_error>
@@ -12,7 +13,9 @@
 
 #include "tools/vxs/web/access.hh"
 #include "tools/vxs/web/assets.hh"
+#include "tools/vxs/web/daemon_probe.hh"
 #include "tools/vxs/web/query.hh"
+#include "tools/vxs/web/time_zone.hh"
 #include "tools/vxs/web/xen_tables.hh"
 
 namespace vxs::web {
@@ -25,6 +28,8 @@ constexpr std::size_t kMaxConcurrentRequests = 24;
 constexpr ev_ssize_t kMaxHeaderBytes = 32 << 10;
 constexpr ev_ssize_t kMaxBodyBytes = 4 << 10;  // No valid request has a body.
 constexpr std::string_view kApiPrefix = "/api/";
+constexpr const char* kTimeZoneHeader = "Time-Zone";
+constexpr const char* kTimeZoneDatabase = "/usr/share/zoneinfo";
 
 /// Guests control much of the displayed text. This policy ensures that even text injected into the
 /// page cannot run scripts or exfiltrate data.
@@ -98,10 +103,11 @@ QueryParams parse_query_params(evhttp_request* request) {
 }  // namespace
 
 Server::Server(Descriptor listener, std::string token, std::vector<std::string> base_args,
-               std::string default_host)
+               std::string default_host, std::string daemon_socket)
     : token_(std::move(token)),
       base_args_(std::move(base_args)),
       default_host_(std::move(default_host)),
+      daemon_socket_(std::move(daemon_socket)),
       base_(event_base_new()) {
   if (base_) http_.reset(evhttp_new(base_.get()));
   if (!http_)
@@ -167,16 +173,26 @@ void Server::handle_api_request(evhttp_request* request, std::string_view comman
   if (responses_.size() >= kMaxConcurrentRequests) {
     return send_error(request, 503, "too many concurrent requests: close some browser tabs");
   }
-  std::vector<std::string> command_line = base_args_;
-  command_line.insert(command_line.end(), args->begin(), args->end());
+  const std::string zone = select_time_zone(header(request, kTimeZoneHeader), kTimeZoneDatabase);
+  if (zone.empty() && !header(request, kTimeZoneHeader).empty())
+    return send_error(request, 400, "invalid Time-Zone: expected a zone that this host has");
+  CommandRequest child{.args = base_args_, .time_zone = zone};
+  child.args.insert(child.args.end(), args->begin(), args->end());
+  if (!header(request, "Pulse").empty()) {
+    const auto probe =
+        daemon_socket_.empty() ? nullptr : std::make_shared<DaemonProbe>(daemon_socket_);
+    child.pulse = [probe] { return probe ? probe->poll() : std::string(); };
+  }
   if (evhttp_request_get_command(request) == EVHTTP_REQ_HEAD) {
     add_headers(request, "application/json");
     return send_response(request, HTTP_OK, "");
   }
   try {
-    responses_.try_emplace(request, base_.get(), request, std::move(command_line),
+    responses_.try_emplace(request, base_.get(), request, std::move(child),
                            [this, request] { responses_.erase(request); });
     add_headers(request, "application/json");
+    if (!zone.empty())
+      evhttp_add_header(evhttp_request_get_output_headers(request), kTimeZoneHeader, zone.c_str());
   } catch (const std::system_error& error) {
     send_error(request, 500, error.what());
   }

@@ -16,10 +16,11 @@ class Server {
  public:
   /// Takes ownership of the listening socket `listener`. API requests must present `token` (see
   /// access.hh). `base_args` is the start of each child's command line: the program name and the
-  /// global options. For `default_host`, see query_to_args(). Throws std::runtime_error if libevent
-  /// cannot be set up.
+  /// global options. For `default_host`, see query_to_args(). A request with the header Pulse gets
+  /// the state of the daemon at `daemon_socket`, unless that is empty. Throws std::runtime_error if
+  /// libevent cannot be set up.
   Server(Descriptor listener, std::string token, std::vector<std::string> base_args,
-         std::string default_host = "");
+         std::string default_host, std::string daemon_socket);
   Server(const Server&) = delete;
   Server& operator=(const Server&) = delete;
 
@@ -32,7 +33,7 @@ class Server {
 
   std::string token_;
   std::vector<std::string> base_args_;
-  std::string default_host_;
+  std::string default_host_, daemon_socket_;
   EventBase base_;
   HttpServer http_;
   /// Requests in progress. Declared last, so that they are destroyed before the libevent objects

@@ -95,7 +95,7 @@ class SavedHistoryTest(unittest.TestCase):
         self.assertRegex(self.vxs("why dom5", None).stderr, "hint: .*a log or a dump.*--repository")
         (self.directory / "some.log").write_text("some text\n")
         self.assertIn("expected the output of xenstore-ls", self.vxs("why", "some.log").stderr)
-        self.assertIn("--starts", self.vxs("diff web1 web2").stderr)
+        self.assertIn("--starts", self.vxs("diff 1 web2").stderr)
         self.assertNotIn("--starts", self.vxs("diff 5 typo").stderr)
         self.assertIn("did you mean 'vxs -R races.git top conflicts'?", self.vxs("top conflict").stderr)
         self.assertNotIn("did you mean", self.vxs("top /absent").stderr)

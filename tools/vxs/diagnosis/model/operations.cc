@@ -37,6 +37,9 @@ class OperationBuilder {
          .duration_us = std::max<std::int64_t>(until.time_us - wait.since.time_us, 0),
          .seq = until.seq == ~Seq{0} ? wait.since.seq : until.seq,
          .state = state});
+    if (state != Span::State::kFailed || !finding) return;
+    operation_.spans.back().failure = finding->message;
+    operation_.spans.back().failure_seq = finding->at.seq;
   }
 
   void set_verdict(Verdict verdict) { operation_.verdict = std::max(operation_.verdict, verdict); }

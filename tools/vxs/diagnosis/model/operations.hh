@@ -29,6 +29,9 @@ struct Span {
   std::int64_t start_us = 0, duration_us = 0;
   Seq seq = 0;  ///< The change that ended the span or, if none did, the one that started it.
   State state = State::kDone;
+  // For kFailed, the message of the finding, and the change at which that was made.
+  std::string failure{};
+  Seq failure_seq = 0;
 };
 
 struct Operation {
