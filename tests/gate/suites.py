@@ -194,6 +194,8 @@ SUITES = [
           "sized size python3 tests/integration/year/year_test.py", 2),
     Suite("answers", "soak", 15, ONE, "Check the answers to {} random questions about random lives",
           "sized size python3 tests/integration/answers/answers_test.py", 50_000),
+    Suite("web-views", "soak", 10, ONE, "Compare {} random views of the web UI with their commands, per history",
+          "sized size tests/system/web/run agreement", 500),
     Suite("simulation", "soak", 5, ONE, "Simulate {} fault schedules of an HA store; failovers; disk locks",
           """sized size replication_integration_test --gtest_filter='Simulation.*:SimulatedSchedules.*'
              sized 'size / 2000' app_integration_test --gtest_filter='Failover.*'

@@ -1,10 +1,10 @@
 # The web UI in a real browser.
 vxs_test_program(web_make_history SOURCES make_history.cc LINK vxs_test_history)
 
-foreach(part clicks keys races recordings security performance)
+foreach(part clicks keys races recordings lists agreement security performance)
   vxs_add_test(web_ui_${part}
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run ${part}
-    RUNS scenario_test vxenstored vxs web_make_history
+    RUNS scenario_test vxenstored vxs web_make_history simulated_host
     PROPERTIES COST 50 PROCESSORS 2 TIMEOUT 1800)
 endforeach()
 

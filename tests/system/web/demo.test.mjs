@@ -42,6 +42,14 @@ test('each kind of link and control has an answer, in every view', async () => {
   ]);
 });
 
+test('a VM opens by its name, and the help lists only controls that exist', async () => {
+  await page.goto(`${address}#/timeline?vm=vm01`);
+  await see('.finding.healthy', 'vm01');
+  await page.keyboard.press('?');
+  assert.doesNotMatch(await page.locator('.help').innerText(), /Search|slider|histogram/);
+  await page.keyboard.press('Escape');
+});
+
 test('the timeline zooms without a time range', async () => {
   await page.getByRole('link', { name: 'Timeline', exact: true }).click();
   const ticks = page.locator('.timeline .ticks');

@@ -114,10 +114,13 @@ const vm = (i) => `dom${3 + Math.floor(((newestDomid - 3) * i) / repeats)}`;
 
 /// The queries that the UI sends, with the parameters that it uses.
 const queries = {
-  'newest VMs': () => ['vms', { limit: 40 }],
+  'newest VMs': () => ['vms', { period: 1, limit: 40 }],
+  'existing VMs': () => ['vms', { existing: 1, period: 1, limit: 40 }],
+  'VMs up to a revision': (i) => ['vms', { until: seq(i), period: 1, limit: 40 }],
+  'VM of a change': (i) => ['vms', { vm: 'dom1', at: seq(i), limit: 1 }],
   'VM by name': (i) => ['vms', { vm: `vm${3 + i}`, limit: 20 }],
   'VM names': () => ['vms', { names: 1, limit: 50_000 }],
-  'recent failures': () => ['why'],
+  'recent failures': () => ['why', { period: 1 }],
   'activity histogram': () => ['top', { grouping: 'time', intervals: 120 }],
   'neighbouring revisions compared': (i) => ['diff', { from: seq(i) - 1, to: seq(i) }],
   'VM diagnosis': (i) => ['why', { vm: vm(i) }],
@@ -132,7 +135,7 @@ const queries = {
   'single change': (i) => ['show', { commit: seq(i) }],
   'nodes at a revision': (i) => ['ls', { at: seq(i), path: '/', depth: 1 }],
   'VMs at a revision': (i) => ['ls', { at: seq(i), path: '/local/domain', depth: 2 }],
-  'current value of a node': () => ['read', { at: 'now', path: '/tool/seldom' }],
+  'last change of a node': () => ['blame', { at: 'now', 'no-children': 1, path: '/tool/seldom' }],
   'failed transactions': () => ['log', { failed: 1, limit: 200 }],
   overwrites: () => ['log', { overwrites: 1, limit: 200 }],
   'recent races': () => ['log', { races: 1, limit: 200 }],
@@ -327,4 +330,37 @@ test('an idle page uses almost no CPU, and the server uses little memory', async
   );
   assert.ok(cost - baseline <= 4 * gitMs, `idle: ${cost} ms, Git ${gitMs.toFixed()} ms`);
   assert.ok(peak < 50);
+});
+
+test('a phone shows each outage and its end within ten seconds, above an open panel', async () => {
+  const page = await openPage(browser, server, {
+    path: `#/timeline?vm=dom${newestDomid}`,
+    viewport: { width: 390, height: 800 },
+  });
+  await page.locator('.vm-panel .finding').first().waitFor();
+  /// Allows for a loaded machine, but not for the poll that runs once a minute.
+  async function expectState(name, selector, action) {
+    await action();
+    const start = performance.now();
+    await page.locator(selector).click(); // A click needs an element that nothing covers.
+    const seconds = (performance.now() - start) / 1000;
+    report(`${name}: shown after ${seconds.toFixed(1)} s`);
+    assert.ok(seconds < (isLongRun ? 10 : 30), name);
+  }
+  await page.locator('.state.live').waitFor();
+  const { pid } = (await query('status')).rows[0].daemon;
+  const signal = (target, name) => () => process.kill(target, name);
+  try {
+    await expectState('hung daemon', '.state.critical', signal(pid, 'SIGSTOP'));
+    await expectState('resumed daemon', '.state.live', signal(pid, 'SIGCONT'));
+    await expectState('hung server', '.state.disconnected', signal(server.pid, 'SIGSTOP'));
+    await expectState('resumed server', '.state.live', signal(server.pid, 'SIGCONT'));
+  } finally {
+    for (const target of [pid, server.pid]) process.kill(target, 'SIGCONT');
+  }
+  await expectState('stopped daemon', '.state.critical', () => daemon.stop());
+  await page.locator('.limit.warning', { hasText: 'no daemon is recording' }).waitFor();
+  await expectState('started daemon', '.state.live', async () => (daemon = await startDaemon(dir)));
+  await page.locator('.limit.warning').waitFor({ state: 'detached' });
+  await page.context().close();
 });

@@ -59,7 +59,7 @@ function testRecording(name, recording, steps) {
 }
 
 testRecording(
-  'counts the children of a directory, and the differences that have a row',
+  'counts the children of a directory, and the differences as vxs does',
   'vxenstored/sample.fast-export',
   async ({ page, see, show, query }) => {
     await show('tree');
@@ -68,17 +68,14 @@ testRecording(
     await see('.node:has-text("tool") small', /^\d+ children$/);
     // The last change creates a node and its two parents.
     await show('compare');
-    await see('.totals', /^1 difference: 1 added, 0 changed, 0 removed$/);
-    assert.equal(await page.locator('.nodes [data-row]').count(), 1);
-    await show('compare?from=300');
-    await see('.totals', /^\d+ differences/);
-    await eventually('a count of the rows', async () => {
-      const rows = await page.locator('.nodes [data-row]').count();
-      return (await page.locator('.totals b').innerText()) === `${rows} differences`;
-    });
+    await see('.totals', /^3 differences: 3 added, 0 changed, 0 removed$/);
+    assert.equal(await page.locator('.nodes [data-row]').count(), 3);
+    // A time of day is on the day of the last change.
+    await show('compare?from=07:22:30&to=07:22:45');
+    await see('.totals', /^3 differences/);
     const [{ seq }] = await query('log', '/tool/net/eth0/mtu');
     await show(`tree?at=${seq}`);
-    await see('.differences', `1 difference from #${seq - 1}`);
+    await see('.differences', `3 differences from #${seq - 1}`);
   },
 );
 
@@ -118,6 +115,67 @@ testRecording(
     assert.ok(tops.at(-1) < 600, 'the failed span is visible without scrolling');
     assert.ok((await parts.at(-1).locator('.bar').boundingBox()).width > 40);
     assert.equal(await page.locator('.span.failed').count(), 1);
+  },
+);
+
+testRecording(
+  'a failed suspend has its own message, and not that of a later failure',
+  'vxenstored/life-cycle.fast-export',
+  async ({ see, show }) => {
+    await show('timeline?vm=vm43');
+    await see('.waterfall:has(summary:has-text("Suspend")) .message', /suspend/);
+  },
+);
+
+testRecording('a change after the removal of a VM links to it', sample, async ({ see, show }) => {
+  await show('log?change=114');
+  await (await see('aside dd a[href]', 'dom2')).click();
+  await see('.finding.failed h3', /vm02 .*xenbr7/);
+});
+
+testRecording('compares any two starts', sample, async ({ page, see, show }) => {
+  await show('timeline?vm=vm02');
+  await (await see('aside a', 'Compare this start with another')).click();
+  await page.fill('[name=from]', 'web1');
+  await page.keyboard.press('Enter');
+  await see('.compare .nodes li', /bridge.*xenbr0.*xenbr7/);
+  await show('compare?from=vm01&to=vm02');
+  await see('.totals', 'between the two starts');
+});
+
+testRecording(
+  'a range is applied as typed, or as selected',
+  sample,
+  async ({ page, see, show, query }) => {
+    const expectRange = async (since, until) => {
+      const { length } = await query('--utc', 'log', '--graph', '--since', since, '--until', until);
+      await eventually(
+        `${length} rows`,
+        async () => (await page.locator('.change').count()) === length,
+      );
+    };
+    await show('log?repeats=all');
+    await page.click('#range summary');
+    await page.fill('#range [name=since]', '07:22:36');
+    await page.fill('#range [name=until]', '07:22:43');
+    await page.click('#range button');
+    await expectRange('07:22:36', '07:22:43');
+    await (await see('.histogram .columns span:has(i)')).click();
+    await page.waitForURL(/until=\d{4}-/);
+    const selected = page.url();
+    await page.click('#range summary');
+    await page.click('#range button');
+    await page.locator('#range[open]').waitFor({ state: 'detached' });
+    assert.equal(page.url(), selected);
+  },
+);
+
+testRecording(
+  'a lane outside the time axis is marked',
+  'vxenstored/host-reboot.fast-export',
+  async ({ page, see }) => {
+    await see('.lane .annotation', '◂ Earlier');
+    assert.equal(await page.locator('.lane:not(:has(.bar, .annotation))').count(), 0);
   },
 );
 
@@ -370,11 +428,12 @@ testRecording(
     await writeFile(`${repository}/shallow`, `${commit}\n`);
     for (const view of ['log', 'writers']) {
       await show(view);
-      await see(`.view.${view} .note.expired`, /History older than .* is missing/);
+      await see(`.view.${view}`);
+      await see('#limits', /history .*is missing/i);
     }
     await show('timeline');
     await see('.lane', 'vm02');
-    await see('.note.expired', 'is missing');
+    await see('#limits', 'is missing');
     await show('timeline?vm=vm02');
     await see('.vm-panel .note', 'older history is missing');
     for (const [view, fields] of [
@@ -429,7 +488,7 @@ testRecording(
       await page.goto(`${server.origin}/#/transactions`);
       await (await see('.race', 'conflict with')).click();
       await see('aside .command code[title*="report.tar.gz show"]');
-      await see('body > .note', 'private text is replaced');
+      await see('#limits', 'private text is replaced');
       assert.equal(await page.getByText('this report covers').count(), 1);
       await assertAccessible(page);
     } finally {

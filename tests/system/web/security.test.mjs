@@ -252,6 +252,7 @@ test('rejects a wrong Host, a missing token, a foreign origin and POST', async (
     403,
   );
   assert.equal(await httpStatus('/api/status', { Authorization }, 'POST'), 405);
+  assert.equal(await httpStatus('/api/status', { Authorization, 'Time-Zone': '/etc/hosts' }), 400);
   assert.equal(await httpStatus('/api/restore?path=/&at=1', { Authorization }), 400);
   await assertQueryFails('/api/log?path=/none', 404, { Authorization });
   await assertQueryFails('/api/log?since=nonsense', 400, { Authorization });
@@ -328,8 +329,10 @@ test('reports a stopped server and reconnects after a restart', async () => {
   assert.ok((await page.locator('.change').count()) > 0, 'the loaded changes remain visible');
   server = await startServer([], daemon.environment, port);
   await page.getByText('Open the full URL').waitFor(); // The new server has a different token.
+  const view = page.url();
   await page.goto(server.address);
   await page.locator('.state.live').waitFor();
+  assert.equal(page.url(), view);
 });
 
 test('closing the page terminates its child processes on the server', async () => {

@@ -35,9 +35,28 @@ export async function waitForFrames(page) {
     await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(resolve)));
 }
 
+/// Waits until no query of the view or its panels is loading. One result may start further queries.
+export async function settle(page) {
+  const isSettled = async () => {
+    for (let i = 0; i < 4; ++i) {
+      await new Promise((resolve) => requestAnimationFrame(() => setTimeout(resolve)));
+      const isLoading = [...document.querySelectorAll('.placeholder')].some(
+        (element) => element.textContent === 'Loading…' && element.checkVisibility(),
+      );
+      if (isLoading || !document.querySelector('main[aria-busy=false]')) return false;
+    }
+    return true;
+  };
+  await eventually(
+    'the page to load',
+    async () => (await page.evaluate(isSettled)) && page.requests.size === 0,
+  );
+}
+
 /// Asserts that axe-core finds nothing in the light colour scheme, and no colour problem in the
 /// dark.
 export async function assertAccessible(page) {
+  await page.locator('main.stale').waitFor({ state: 'detached' });
   if (!(await page.evaluate(() => 'axe' in window)))
     await page.evaluate(require('axe-core').source);
   for (const [colorScheme, runOnly] of [
@@ -76,9 +95,12 @@ async function connectClient(socketPath, name) {
         socket.emit('reply', input.toString('utf8', 16, end).replace(/\0$/, ''));
     }
   });
-  async function request(type, text) {
-    const header = new Uint32Array([type, 0, transaction, Buffer.byteLength(text)]);
-    socket.write(Buffer.concat([Buffer.from(header.buffer), Buffer.from(text)]));
+  async function request(type, ...parts) {
+    const payload = Buffer.concat(
+      parts.map((part) => (Buffer.isBuffer(part) ? part : Buffer.from(`${part}`))),
+    );
+    const header = new Uint32Array([type, 0, transaction, payload.length]);
+    socket.write(Buffer.concat([Buffer.from(header.buffer), payload]));
     return (await once(socket, 'reply'))[0];
   }
   // The daemon identifies the process at its first request.
@@ -86,7 +108,7 @@ async function connectClient(socketPath, name) {
   await request(READ, '/\0');
   return {
     read: (path) => request(READ, `${path}\0`),
-    write: (path, value) => request(WRITE, `${path}\0${value}`),
+    write: (path, value) => request(WRITE, `${path}\0`, value),
     rm: (path) => request(RM, `${path}\0`),
     unwatch: (path) => request(UNWATCH, `${path}\0token\0`),
     watch: (path) => request(WATCH, `${path}\0token\0`),
@@ -224,6 +246,10 @@ export async function newPage(browser, options = {}) {
   const page = await context.newPage();
   page.setDefaultTimeout(timeoutMs);
   page.errors = [];
+  page.requests = new Set(); // Those that are in progress and will end.
+  page.on('request', (request) => request.url().includes('follow=1') || page.requests.add(request));
+  for (const event of ['requestfinished', 'requestfailed'])
+    page.on(event, (request) => page.requests.delete(request));
   page.on('pageerror', (error) => page.errors.push(String(error)));
   page.on('console', (message) => {
     // The browser logs responses such as 404 as errors, but the UI expects and handles them.

@@ -173,7 +173,7 @@ testTask(
   'shows the writer and the previous value of a node',
   '#/tree?path=/local/domain/0/backend/vif/1/0/bridge',
   async (input) => {
-    await waitForText('aside .change', 'netadmin');
+    await waitForText('aside .blame', 'netadmin');
     await waitForText('aside dd', 'xenbr7');
     await input.open(page.locator('aside a:has-text("Before the last change")').first());
     await waitForText('aside dd', 'xenbr0');
@@ -299,7 +299,7 @@ testTask(
     await waitForText('aside .command', 'Copied');
     assert.equal(
       await page.evaluate(() => navigator.clipboard.readText()),
-      `vxs -R ${process.env.VXS_WEB_REPOSITORY} show ${seq}`,
+      `TZ=UTC vxs -R ${process.env.VXS_WEB_REPOSITORY} show ${seq}`,
     );
     await input.open(page.locator('.steppers a[href]', { hasText: 'Next' }));
     await waitForText('aside .subject', 'create /tool/pool/master');
@@ -313,7 +313,7 @@ testTask('compares two revisions', '#/compare', async (input) => {
   await input.type(page.locator('input[name=from]'), String(seq - 1));
   await input.type(page.locator('input[name=to]'), String(seq + 1));
   await input.open(page.locator('.filters > button'));
-  await waitForText('.totals', '2 differences: 1 added, 1 changed, 0 removed');
+  await waitForText('.totals', '3 differences: 2 added, 1 changed, 0 removed');
   assert.match(await waitForText('.nodes li', 'bridge'), /xenbr0.*xenbr7/s);
   await input.open(page.locator('.nodes a', { hasText: 'bridge' }));
   await waitForText('.node.changed.open', /xenbr0 →\s*xenbr7/);

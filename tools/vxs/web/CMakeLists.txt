@@ -1,10 +1,10 @@
 # The web UI of `vxs web`. Its files are embedded in the binary unmodified.
 set(page
-  app.js changes.js chart.js client.js compare.js filters.js gestures.js graph.js histogram.js
-  hosts.js icon.svg index.html keyboard.js lanes.js log.js overview.js preact.js races.js range.js
-  route.js search.js search_box.js style.css time.js timeline.js transaction_chart.js
-  transaction_details.js transaction_layout.js transactions.js tree.js vm_panel.js vms.js
-  waterfall.js widgets.js writers.js xen.js)
+  api.js app.js changes.js chart.js client.js compare.js escape.js filters.js gestures.js graph.js
+  histogram.js hosts.js icon.svg index.html keyboard.js lanes.js limits.js log.js node_changes.js
+  node_panel.js overview.js preact.js races.js range.js route.js search.js search_box.js session.js
+  style.css time.js timeline.js transaction_chart.js transaction_details.js transaction_layout.js
+  transactions.js tree.js vm_panel.js vms.js waterfall.js widgets.js writers.js xen.js)
 set(labels "")
 set(rows "")
 set(files "")

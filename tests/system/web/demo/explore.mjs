@@ -2,7 +2,7 @@
 // this to find the requests that the page can make, and the test to check that they have answers.
 
 /// Runs in the browser. See explore().
-async function exploreInPage(isExhaustive) {
+async function exploreInPage([isExhaustive, unlinkedRoutes]) {
   let pending = 0;
   let activity = 0;
   const { fetch } = window;
@@ -35,7 +35,7 @@ async function exploreInPage(isExhaustive) {
       fail(`free input is offered: ${field.outerHTML}`);
   }
 
-  const queue = [];
+  const queue = [...unlinkedRoutes];
   const known = new Set();
   const isNew = (key) => !known.has(key) && known.add(key);
   function addLinks() {
@@ -85,10 +85,11 @@ async function exploreInPage(isExhaustive) {
 
 /// Visits every reachable route if `isExhaustive` is set, and otherwise one for each combination of
 /// a view and field names. Clicks each kind of control in each view. Returns the routes. Throws if
-/// a request has no answer, or if the page shows an error or a field for free input.
-export async function explore(page, isExhaustive) {
+/// a request has no answer, or if the page shows an error or a field for free input. Also visits
+/// `unlinkedRoutes`.
+export async function explore(page, isExhaustive, unlinkedRoutes = []) {
   await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
   for (const selector of ['.state.repository', '#vm-problems'])
     await page.waitForSelector(selector);
-  return page.evaluate(exploreInPage, isExhaustive);
+  return page.evaluate(exploreInPage, [isExhaustive, unlinkedRoutes]);
 }

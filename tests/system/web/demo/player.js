@@ -36,10 +36,13 @@ window.fetch = async (url, { signal }) => {
   const body = new ReadableStream({
     start(controller) {
       controller.enqueue(new TextEncoder().encode(answer.text));
-      if (url === finiteUrl) controller.close();
+      if (url === finiteUrl) return controller.close();
+      // Like the server, show that the connection is alive.
+      const timer = setInterval(() => controller.enqueue(new TextEncoder().encode('\n')), 3000);
+      signal.addEventListener('abort', () => clearInterval(timer));
     },
   });
-  return { status: answer.status, body };
+  return { status: answer.status, headers: new Headers(), body };
 };
 
 // The histogram is worth showing, but it cannot select a time range.

@@ -6,7 +6,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { gzipSync } from 'node:zlib';
-import { newPage, serveSample, startBrowser } from '../support.mjs';
+import { newPage, serveSample, startBrowser, vxs } from '../support.mjs';
 import { explore } from './explore.mjs';
 
 const [workDir, outputFile] = process.argv.slice(2);
@@ -96,7 +96,10 @@ try {
     (url) => recorded.get(url) ?? recorded.set(url, ask(url)).get(url),
   );
   await page.goto(pathToFileURL(recorder).href);
-  const visited = await explore(page, true);
+  // A reader may type the name of a VM into the address.
+  const names = await vxs(['-R', repository, 'vms', '--names']);
+  const byName = names.map(({ vm }) => `#/timeline?vm=${vm}`);
+  const visited = await explore(page, true, byName);
   // A narrow histogram has fewer bars.
   await page.setViewportSize({ width: 400, height: 800 });
   await explore(page, false);

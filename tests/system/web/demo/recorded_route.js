@@ -4,11 +4,12 @@ import * as route from './route.js';
 
 export { parseRoute, useRoute } from './route.js';
 
-/// Time ranges, and most views of past revisions, have too many combinations.
+/// Time ranges, pairs of VMs and most views of past revisions have too many combinations.
 function isRecorded(url) {
   const fields = new URLSearchParams(url.split('?')[1]);
   return (
-    !['since', 'until', 'at'].some((name) => fields.has(name)) && !/@\d+$/.test(fields.get('vm'))
+    !['since', 'until', 'at', 'starts'].some((name) => fields.has(name)) &&
+    !/@\d+$/.test(fields.get('vm'))
   );
 }
 const ifRecorded = (url) => (isRecorded(url) ? url : null);

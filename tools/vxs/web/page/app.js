@@ -1,25 +1,17 @@
 // The application shell: the navigation bar, view selection and the connection to the server.
 import { ChangePanel } from './changes.js';
-import {
-  followHistory,
-  hostName,
-  isOtherHost,
-  memberName,
-  shareToken,
-  storeTokenFromUrl,
-  useHasPainted,
-  usePeriodicRefresh,
-  useQuery,
-} from './client.js';
+import { followHistory, useHasPainted, usePeriodicRefresh, useQuery } from './client.js';
 import { shortcuts, useKeyboardShortcuts } from './keyboard.js';
+import { Answers, Placeholder } from './limits.js';
 import { Overview, useStatus } from './overview.js';
 import { html, render, useEffect, useErrorBoundary, useRef, useState } from './preact.js';
 import { RangePicker } from './range.js';
 import { navigate, routeUrl, useRoute } from './route.js';
 import { SearchBox } from './search_box.js';
+import { hostName, isOtherHost, memberName, shareToken, storeTokenFromUrl } from './session.js';
 import { parseTime } from './time.js';
 import { Timeline } from './timeline.js';
-import { capitalise, classes, NoteContext, Placeholder, StatusContext } from './widgets.js';
+import { capitalise, classes, StatusContext } from './widgets.js';
 
 const views = {
   __proto__: null, // The keys are looked up with untrusted input from the URL.
@@ -43,7 +35,7 @@ function useView(view) {
     import(`./${view}.js`)
       .then(
         (module) => module[views[view]],
-        () => () => html`<${Placeholder} error=${error} />`,
+        () => () => html`<${Placeholder} query=${{ error }} />`,
       )
       .then((component) => setLoaded((old) => ({ ...old, [view]: component })));
   }, [view]);
@@ -52,7 +44,11 @@ function useView(view) {
 
 /// Keeps the view, but not its fields, because their numbers mean something else on another host.
 function HostSelector({ view, status, copy }) {
-  const { rows } = useQuery(useHasPainted() ? 'pool-copies' : null, {}, { isImmutable: true });
+  const { rows } = useQuery(
+    useHasPainted() ? 'pool-copies' : null,
+    {},
+    { isImmutable: true, isLookup: true },
+  );
   const earlier = Array.from(
     { length: copy?.earlier_histories ?? 0 },
     (_, i) => `${copy.host}~${i + 1}`,
@@ -116,7 +112,10 @@ const HelpDialog = ({ close }) => html`
       <h2>Keyboard shortcuts</h2>
       <dl>
         ${shortcuts.map(
-          ([key, description]) => html`<dt><kbd>${key}</kbd></dt><dd>${description}</dd>`,
+          ([key, description, control]) => html`
+            <dt data-control=${control}><kbd>${key}</kbd></dt>
+            <dd data-control=${control}>${description}</dd>
+          `,
         )}
       </dl>
     </div>
@@ -142,13 +141,13 @@ const Unauthorised = () => html`
 function ErrorBoundary({ route, children }) {
   const [error, reset] = useErrorBoundary((caught) => console.error(caught));
   useEffect(() => void (error && reset()), [route]);
-  return error
-    ? html`<${Placeholder} error=${new Error(`Cannot display this view: ${error.message}`)} />`
-    : children;
+  if (!error) return children;
+  return html`<p class="placeholder error">Cannot display this view: ${error.message}</p>`;
 }
 
 function HostPage({ route }) {
   const [connection, setConnection] = useState('connecting');
+  const [pulse, setPulse] = useState('');
   const [showHelp, setShowHelp] = useState(false);
   const isHelpOpen = useRef(false);
   isHelpOpen.current = showHelp;
@@ -158,23 +157,26 @@ function HostPage({ route }) {
     return wasOpen;
   });
   const hasPainted = useHasPainted();
-  useEffect(() => (hasPainted ? followHistory(setConnection) : undefined), [hasPainted]);
+  useEffect(() => (hasPainted ? followHistory(setConnection, setPulse) : undefined), [hasPainted]);
   const view = route.view in views ? route.view : 'timeline';
   const View = useView(view);
   useEffect(() => {
     document.title = [views[view], hostName(), 'vxenstored'].filter(Boolean).join(' – ');
   }, [view]);
-  // Warnings about the history as a whole, such as a delay, accompany the result of any query.
-  const { note, copy } = useQuery(hasPainted ? 'log' : null, { limit: 1 }, { isBackground: true });
+  const { copy } = useQuery(
+    hasPainted ? 'log' : null,
+    { limit: 1 },
+    { isBackground: true, isLookup: true },
+  );
   usePeriodicRefresh(isOtherHost());
-  const status = useStatus(connection === 'live');
+  const status = useStatus(['live', 'unavailable'].includes(connection), pulse);
   if (connection === 'unauthorised') return html`<${Unauthorised} />`;
   const { change } = route.fields;
   return html`
     <${StatusContext.Provider} value=${status}>
       <${Header} view=${view} route=${route} status=${status} copy=${copy}
         openHelp=${() => setShowHelp(true)} />
-      <${Overview} connection=${connection} status=${status} />
+      <${Overview} connection=${connection} pulse=${pulse} status=${status} />
       ${
         copy &&
         html`
@@ -183,15 +185,12 @@ function HostPage({ route }) {
         </p>
       `
       }
-      ${note && html`<p class="note" role="status">${note}</p>`}
-      <main class=${change ? 'has-change' : ''}>
-        <${NoteContext.Provider} value=${note}>
-          <${ErrorBoundary} route=${route}>
-            <${View} route=${route} />
-            ${change && html`<${ChangePanel} name=${change} view=${view} />`}
-          <//>
+      <${Answers} kind=${change && 'has-change'}>
+        <${ErrorBoundary} route=${route}>
+          <${View} route=${route} />
+          ${change && html`<${ChangePanel} name=${change} view=${view} />`}
         <//>
-      </main>
+      <//>
       ${showHelp && html`<${HelpDialog} close=${() => setShowHelp(false)} />`}
     <//>
   `;
@@ -205,7 +204,9 @@ function App() {
 
 storeTokenFromUrl();
 // The user may paste the URL of a restarted server, with a new token, into the same tab.
-addEventListener('hashchange', () => storeTokenFromUrl() && location.reload());
+addEventListener('hashchange', ({ oldURL }) => {
+  if (storeTokenFromUrl(new URL(oldURL).hash)) location.reload();
+});
 const noTokenTimer = setTimeout(() => render(html`<${Unauthorised} />`, document.body), 500);
 shareToken().then(() => {
   clearTimeout(noTokenTimer);

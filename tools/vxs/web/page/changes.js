@@ -1,6 +1,8 @@
 // Lists of changes and of changed nodes, and the panel that shows one commit.
 import { useQuery } from './client.js';
 import { GraphCell } from './graph.js';
+import { Placeholder } from './limits.js';
+import { NodeChanges } from './node_changes.js';
 import { html, useLayoutEffect, useState } from './preact.js';
 import {
   counterpartsOf,
@@ -13,7 +15,6 @@ import {
   raceClass,
 } from './races.js';
 import { routeUrl, urlWith } from './route.js';
-import { parseVmLabel } from './vms.js';
 import {
   formatDate,
   formatDateTime,
@@ -32,21 +33,14 @@ import {
   TransactionFacts,
   WatchFacts,
 } from './transaction_details.js';
-import {
-  classes,
-  collator,
-  Command,
-  Expired,
-  formatCount,
-  Panel,
-  Permissions,
-  Placeholder,
-  Value,
-} from './widgets.js';
-import { domainPath, explainPermissions, isErrorValue, parseDevicePath } from './xen.js';
+import { instanceKey, parseVmLabel } from './vms.js';
+import { classes, Command, Panel } from './widgets.js';
+import { domainPath, explainPermissions, parseDevicePath } from './xen.js';
 
 /// Returns the revision that identifies a change for `vxs show`.
 export const revisionOf = (row) => String(row.seq ?? row.commit);
+/// Returns the revision before a change. The numbers before a gap have no tree.
+export const revisionBefore = (row) => (row.op === 'gap' ? `${revisionOf(row)}^` : row.seq - 1);
 const dayOf = (row) => formatDate(parseTime(row.time));
 
 /// The description of a shutdown is its `Domain-Event:` trailer, which is a stored format.
@@ -73,7 +67,9 @@ const isWithin = (path, root) => root === '/' || `${path}/`.startsWith(`${root}/
 /// the position of the newest. Returns an array of groups, each an array of changes. Any other
 /// entry for one of the nodes ends a group. Errors, races and the steps of a device's handshake are
 /// never grouped. Set `isVmLog` if `rows` lacks other clients' writes outside a VM's own nodes.
-export function groupRepeats(rows, isVmLog) {
+/// A group has `isPartial` if it may continue beyond `rows`, according to `hasOlder` and
+/// `hasNewer`.
+export function groupRepeats(rows, { isVmLog, hasOlder, hasNewer } = {}) {
   const repeats = new Map();
   const causes = new Set(rows.flatMap(counterpartsOf).map(({ seq }) => seq));
   const isInRace = (row) =>
@@ -103,6 +99,9 @@ export function groupRepeats(rows, isVmLog) {
     repeats.get(key).push(row);
     return repeats.get(key);
   });
+  for (const group of repeats.values())
+    group.isPartial = hasOlder && dayOf(group[0]) === dayOf(rows.at(-1));
+  if (hasNewer) for (const group of groupOf) group.isPartial = true;
   return rows.flatMap((row, i) =>
     groupOf[i].length < minRepeats ? [[row]] : groupOf[i][0] === row ? [groupOf[i]] : [],
   );
@@ -151,13 +150,15 @@ function RepeatedChange({ rows, cell, route }) {
   const [isOpen, setOpen] = useState(false);
   const hidesSelection = rows.slice(1).some((row) => revisionOf(row) === route.fields.change);
   useLayoutEffect(() => void (hidesSelection && setOpen(true)), [hidesSelection]);
+  const title = 'Show or hide the repeated writes';
   const period = parseTime(rows[0].time) - parseTime(rows.at(-1).time);
   return html`
     <div class="repeats">
       <${ChangeRow} row=${rows[0]} cell=${cell} route=${route} />
       <button aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}
-        title="Show or hide the repeated writes">
-        ×${rows.length}${period > 0 && html` <small>in ${formatDuration(period)}</small>`}
+        title=${rows.isPartial ? `${title}. There may be more than those loaded` : title}>
+        ×${rows.length}${rows.isPartial && '+'}
+        ${period > 0 && html` <small>in ${formatDuration(period)}</small>`}
       </button>
       ${
         isOpen &&
@@ -209,118 +210,40 @@ export function ChangeList({ rows, groups = rows.map((row) => [row]), cells, rou
   `;
 }
 
-const directoryOf = ({ path }) => path.slice(0, path.lastIndexOf('/') + 1);
-
-/// Returns the differences that get a row in NodeChanges. A directory without a value that appears
-/// or disappears with its children is only their heading.
-export function listedChanges(all) {
-  const directories = new Set(all.map(directoryOf));
-  const isHeading = (change) =>
-    ['create', 'rm'].includes(change.op) &&
-    !change.old_value &&
-    !change.new_value &&
-    directories.has(`${change.path}/`);
-  return all.filter((change) => !isHeading(change));
-}
-
-/// Lists the differences in nodes, grouped by directory. `linkTo(change)` returns the URL for a
-/// node; without it, nodes are not links.
-export function NodeChanges({ changes: all, linkTo }) {
-  const changes = listedChanges(all).sort((a, b) =>
-    collator.compare(directoryOf(a), directoryOf(b)),
-  );
-  return html`
-    <ul class="nodes">
-      ${changes.map((change, i) => {
-        const {
-          path,
-          old_value: before,
-          new_value: after,
-          old_permissions: oldPermissions,
-          new_permissions: newPermissions,
-        } = change;
-        const directory = directoryOf(change);
-        const isFirst = i === 0 || directory !== directoryOf(changes[i - 1]);
-        const { disk } = parseDevicePath(path);
-        const hasNewPermissions =
-          oldPermissions && newPermissions && oldPermissions !== newPermissions;
-        // New nodes in one directory usually have the same permissions, so show them once.
-        const showsPermissions =
-          hasNewPermissions ||
-          (!oldPermissions && (isFirst || newPermissions !== changes[i - 1].new_permissions));
-        return html`
-          ${
-            isFirst &&
-            html`
-              <li class="directory">
-                ${directory} ${disk && html`<span class="tag">${disk}</span>`}
-              </li>
-            `
-          }
-          <li>
-            <a data-row href=${linkTo?.(change)} title=${path}>
-              ${path.slice(directory.length) || '/'}
-            </a>
-            <div>
-              ${
-                before !== null &&
-                before !== after &&
-                html`<del><${Value} path=${path} value=${before} /></del>`
-              }
-              ${
-                after !== null &&
-                before !== after &&
-                html`
-                  <ins class=${classes(isErrorValue(path, after) && 'error')}>
-                    <${Value} path=${path} value=${after} />
-                  </ins>
-                `
-              }
-              ${
-                showsPermissions &&
-                ![null, 'unknown'].includes(newPermissions) &&
-                html`
-                  <small class="permissions">
-                    ${hasNewPermissions && html`<${Permissions} text=${oldPermissions} /> → `}
-                    <${Permissions} text=${newPermissions} />
-                  </small>
-                `
-              }
-            </div>
-          </li>
-        `;
-      })}
-    </ul>
-  `;
-}
-
-/// Returns {change, expired} for the newest change up to `fields.until`, if `isEnabled`. The log
-/// lists the older records of an aggregate commit first, so the search continues past them.
+/// Returns the newest change up to `fields.until`, if `isEnabled`. The log lists the older records
+/// of an aggregate commit first, so the search continues past them.
 export function useNewestChange(isEnabled, fields, options) {
-  const { rows, expired } = useQuery(isEnabled ? 'log' : null, { ...fields, limit: 1 }, options);
+  const { rows } = useQuery(isEnabled ? 'log' : null, { ...fields, limit: 1 }, options);
   const mayBeOlder = rows[0]?.aggregated || rows[0]?.seq === null;
-  const more = useQuery(mayBeOlder ? 'log' : null, { ...fields, limit: 500 }, options);
-  const change = more.rows.reduce((newest, row) => (row.seq > newest.seq ? row : newest), rows[0]);
-  return { change, expired };
+  const more = useQuery(
+    mayBeOlder ? 'log' : null,
+    { ...fields, limit: 500 },
+    { ...options, isLookup: true },
+  );
+  return more.rows.reduce((newest, row) => (row.seq > newest.seq ? row : newest), rows[0]);
 }
 
 /// Links to the changes before and after `seq`. `urlFor(seq)` returns the URL for one of them. Set
 /// `isNewest` if there can be no later change, and `graph` to include failed attempts.
 export function Steppers({ seq, urlFor, isNewest = false, graph = false }) {
-  const { change: previous } = useNewestChange(
+  const previous = useNewestChange(
     seq > 1,
     { graph, until: seq - 1 },
-    { isImmutable: true },
+    { isImmutable: true, isLookup: true },
   );
   // The log is newest first, and many sequence numbers have no commit. Search a window after `seq`,
   // and widen it while it is empty.
   const [widened, setWidened] = useState({});
   const width = widened.seq === seq ? widened.width : 16;
-  const later = useQuery(seq && !isNewest ? 'log' : null, {
-    graph,
-    since: seq,
-    until: seq + width,
-  });
+  const later = useQuery(
+    seq && !isNewest ? 'log' : null,
+    {
+      graph,
+      since: seq,
+      until: seq + width,
+    },
+    { isLookup: true },
+  );
   if (later.isComplete && later.rows.length === 0 && width < 65_536)
     setWidened({ seq, width: 16 * width });
   const next = later.isComplete ? later.rows.findLast((row) => row.seq > seq) : null;
@@ -334,14 +257,24 @@ export function Steppers({ seq, urlFor, isNewest = false, graph = false }) {
   return html`<span class="steppers">${link(previous, '‹ Previous')}${link(next, 'Next ›')}</span>`;
 }
 
-const maxListedNodes = 300;
+/// Returns the VM argument for the instance that a change concerns, or null. The last changes of a
+/// domain come after its removal from the tree.
+function useInstanceOf(row) {
+  const label = parseVmLabel(row.vm_label);
+  const { rows } = useQuery(
+    label && 'vms',
+    { vm: `dom${label?.domid}`, at: revisionOf(row), limit: 1 },
+    { isImmutable: true, isLookup: true },
+  );
+  return rows.length > 0 ? instanceKey(rows[0]) : null;
+}
 
 function ChangeDetails({ row, view }) {
   const client = row.process ?? {};
   const parent = row.started_by ?? {};
   const changes = row.changes ?? [];
   const time = parseTime(row.time);
-  const vm = row.vm_label && `dom${parseVmLabel(row.vm_label)?.domid}@${revisionOf(row)}`;
+  const vm = useInstanceOf(row);
   return html`
     <p class=${classes('subject', isFailure(row) && 'cause')}>${describe(row)}</p>
     <${Outcome} row=${row} />
@@ -350,7 +283,7 @@ function ChangeDetails({ row, view }) {
       ${row.author && html`<dt>Author</dt><dd>${row.client ?? row.author}</dd>`}
       ${
         row.vm_label &&
-        html`<dt>VM</dt><dd><a href=${routeUrl('timeline', { vm })}>${row.vm_label}</a></dd>`
+        html`<dt>VM</dt><dd><a href=${vm && routeUrl('timeline', { vm })}>${row.vm_label}</a></dd>`
       }
       ${
         time > 0 &&
@@ -389,7 +322,7 @@ function ChangeDetails({ row, view }) {
       ${
         row.seq > 1 &&
         html`
-          <a href=${routeUrl('tree', { at: row.seq - 1, path: row.paths[0] })}>
+          <a href=${routeUrl('tree', { at: revisionBefore(row), path: row.paths[0] })}>
             Tree before this change
           </a>
         `
@@ -420,19 +353,12 @@ function ChangeDetails({ row, view }) {
       html`<h3>${isAttempt(row) ? 'Discarded changes' : 'Changes'}</h3>`
     }
     <${NodeChanges}
-      changes=${changes.slice(0, maxListedNodes)}
+      key=${row.commit}
+      changes=${changes}
       linkTo=${({ path, op }) =>
-        routeUrl('tree', { path, at: op === 'rm' ? row.seq - 1 : row.seq })}
+        routeUrl('tree', { path, at: op === 'rm' ? revisionBefore(row) : revisionOf(row) })}
     />
     ${row.requests?.map((request) => html`<p><q>${request}</q></p>`)}
-    ${
-      changes.length > maxListedNodes &&
-      html`
-        <p class="muted">
-          ${formatCount(changes.length - maxListedNodes, 'node')} not shown. The command lists all.
-        </p>
-      `
-    }
     <${Command} name="show" operands=${[revisionOf(row)]} />
   `;
 }
@@ -442,12 +368,8 @@ const nounOf = (row) =>
 
 /// The side panel that shows one commit.
 export function ChangePanel({ name, view }) {
-  const {
-    rows: [row],
-    expired,
-    error,
-    isComplete,
-  } = useQuery('show', { commit: name }, { isImmutable: true, keepsRows: true });
+  const query = useQuery('show', { commit: name }, { isImmutable: true, keepsRows: true });
+  const [row] = query.rows;
   return html`
     <${Panel}
       kind="commit-panel"
@@ -459,11 +381,8 @@ export function ChangePanel({ name, view }) {
     >
       ${
         row
-          ? html`<${ChangeDetails} row=${row} view=${view} /><${Expired} ranges=${expired} />`
-          : html`
-              <${Placeholder} error=${error} isComplete=${isComplete}
-                emptyText="This change is not in the history." />
-            `
+          ? html`<${ChangeDetails} row=${row} view=${view} />`
+          : html`<${Placeholder} query=${query} emptyText="This change is not in the history." />`
       }
     <//>
   `;

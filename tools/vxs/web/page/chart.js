@@ -2,11 +2,18 @@
 // lanes near the viewport are rendered, because a host can have thousands of instances.
 import { useHasPainted, useQuery } from './client.js';
 import { useGestures } from './gestures.js';
-import { defaultRange, deviceBars, instanceBar, placeAnnotation, toPercent } from './lanes.js';
+import {
+  defaultRange,
+  deviceBars,
+  instanceBar,
+  placeAnnotation,
+  sideOf,
+  toPercent,
+} from './lanes.js';
 import { html, useEffect, useMemo, useRef, useState } from './preact.js';
-import { rangeFields, rangeOf } from './range.js';
+import { rangeFields } from './range.js';
 import { navigate, routeUrl, urlWith, useDraftFields } from './route.js';
-import { formatDate, formatTime, parseTime, ticks, zoneName } from './time.js';
+import { formatDate, formatTime, parseTime, parseTimestamp, ticks, zoneName } from './time.js';
 import {
   displayedVerdict,
   instanceKey,
@@ -21,6 +28,7 @@ import { classes, formatCount } from './widgets.js';
 const vmHeight = 24;
 const deviceHeight = 18;
 const gap = 8;
+const maxAttempts = 200;
 /// The part of the view's width that the labels and the margin take.
 const marginWidth = 216;
 
@@ -38,16 +46,14 @@ const Bars = ({ bars }) =>
     `,
   );
 
-function Annotation({ bars, verdict, children }) {
-  const placement = placeAnnotation(bars);
-  return (
-    placement &&
-    html`
-      <span class=${classes('annotation', placement.kind, verdict)} style=${placement.style}>
-        ${children}
-      </span>
-    `
-  );
+/// Without bars, `side` is where they lie: 'earlier' or 'later'.
+function Annotation({ bars, side, verdict, children }) {
+  const placement = placeAnnotation(bars, side);
+  return html`
+    <span class=${classes('annotation', placement.kind, verdict)} style=${placement.style}>
+      ${bars.length === 0 && (side === 'later' ? 'Later ▸ ' : '◂ Earlier: ')}${children}
+    </span>
+  `;
 }
 
 function DeviceLane({ instance, device, range, show }) {
@@ -55,14 +61,20 @@ function DeviceLane({ instance, device, range, show }) {
   const { cause } = instance;
   const bars = deviceBars(range, instance, device);
   const hasFailed = device.outcome === 'failed';
+  const isCause = cause?.device === name;
   return html`
     <a data-row class="lane device" href=${vmUrl(instance, { show, device: name })}>
       <span class=${classes('label', hasFailed && 'bad')}>${hasFailed && '▲ '}${name}</span>
       <span class="track">
         <${Bars} bars=${bars} />
         ${
-          cause?.device === name &&
-          html`<${Annotation} bars=${bars} verdict=${cause.verdict}>${cause.message}<//>`
+          (isCause || bars.length === 0) &&
+          html`
+            <${Annotation} bars=${bars} side=${sideOf(range, device)}
+              verdict=${isCause && cause.verdict}>
+              ${isCause ? cause.message : device.outcome.replace('_', ' ')}
+            <//>
+          `
         }
       </span>
     </a>
@@ -104,7 +116,10 @@ function InstanceLanes({ instance, isVisible, top, range, show, writer }) {
           ${
             remarks &&
             html`
-              <${Annotation} bars=${bars} verdict=${needsCause && instance.verdict}>${remarks}<//>
+              <${Annotation} bars=${bars} side=${sideOf(range, instance)}
+                verdict=${needsCause && instance.verdict}>
+                ${remarks}
+              <//>
             `
           }
         </span>
@@ -146,14 +161,20 @@ function useViewport(element) {
 }
 
 /// Returns the displayed range and the functions that change it. Zooming and panning set the time
-/// range of all views. An open end is that of `fallback`.
-function useZoom(route, fallback) {
+/// range of all views. `period` has the ends that vxs has resolved, and an open end is that of
+/// `fallback`.
+function useZoom(route, period, fallback) {
   const [draft, setDraft] = useDraftFields(route, 400);
-  const selected = rangeOf(draft ?? route.fields);
+  // A gesture sets timestamps, and must not wait for the server.
+  const { since, until } = draft ?? route.fields;
+  const selected = {
+    from: since ? parseTimestamp(since) || parseTime(period?.start_time) : NaN,
+    to: until ? parseTimestamp(until) || parseTime(period?.end_time) : NaN,
+  };
   const to = Number.isFinite(selected.to)
     ? selected.to
-    : Math.max(fallback.to, selected.from + 1000);
-  const from = Number.isFinite(selected.from) ? selected.from : Math.min(fallback.from, to - 1000);
+    : Math.max(fallback.to, selected.from + 1000 || 0);
+  const from = selected.from ? Math.min(selected.from, to - 1) : Math.min(fallback.from, to - 1000);
   const show = (start, span) => setDraft(rangeFields({ from: start, to: start + span }));
   return {
     range: { from, to },
@@ -211,24 +232,32 @@ const Grid = ({ range, width, conflicts }) => html`
   </div>
 `;
 
-/// `loadMore` loads older instances, and is null if there are none.
-export function Chart({ instances, tabs, notes, placeholder, loadMore, route }) {
+/// `loadMore` loads older instances, and is null if there are none. The chart starts at the
+/// instance with the key `revealedKey`, if that is set.
+export function Chart(props) {
+  const { instances, period, revealedKey, tabs, command, notes, placeholder, loadMore, route } =
+    props;
   const { since, until } = route.fields;
   const { rows: attempts } = useQuery(
     useHasPainted() ? 'log' : null,
-    { failed: 1, since, until, limit: 200 },
+    { failed: 1, since, until, limit: maxAttempts },
     { keepsRows: true },
   );
-  const { rows: writers } = useQuery(useHasPainted() ? 'top' : null, {
-    grouping: 'clients',
-    limit: 50,
-  });
+  const { rows: writers } = useQuery(
+    useHasPainted() ? 'top' : null,
+    {
+      grouping: 'clients',
+      limit: 50,
+    },
+    { isLookup: true },
+  );
   const busyWriters = new Map(writers.filter(isNoisyGuest).map((row) => [row.author, row]));
   const element = useRef();
   const viewport = useViewport(element);
   const width = Math.max(100, viewport.width - marginWidth);
   const controls = useZoom(
     route,
+    period,
     useMemo(() => defaultRange(instances), [instances]),
   );
   const { range, zoom, reset } = controls;
@@ -236,6 +265,11 @@ export function Chart({ instances, tabs, notes, placeholder, loadMore, route }) 
   useEffect(() => {
     if (viewport.top + 2 * viewport.height > height) loadMore?.();
   }, [loadMore === null, viewport, height]);
+  useEffect(() => {
+    const top = tops[instances.findIndex((instance) => instanceKey(instance) === revealedKey)];
+    const { clientHeight } = element.current;
+    if (top > clientHeight / 2) element.current.scrollTop = top - clientHeight / 3;
+  }, []);
   const isVisible = (i) =>
     tops[i] < viewport.top + viewport.height + 600 && (tops[i + 1] ?? height) > viewport.top - 600;
   const markers = attempts
@@ -251,7 +285,12 @@ export function Chart({ instances, tabs, notes, placeholder, loadMore, route }) 
           ${Object.entries(legend).map(
             ([kind, text]) => html`<span><i class=${`bar ${kind}`} />${text}</span>`,
           )}
+          ${
+            attempts.length === maxAttempts &&
+            html`<span>Only the last ${maxAttempts} failed transactions are marked</span>`
+          }
         </span>
+        ${command}
         <span class="zoom">
           <button onClick=${() => zoom(2)} title="Zoom out (-)" aria-label="Zoom out">−</button>
           <button onClick=${() => zoom(0.5)} title="Zoom in (+)" aria-label="Zoom in">+</button>

@@ -1,144 +1,14 @@
-// The API client. Each request runs a vxs command, and the response is its `--json` output, one
-// object per line. vxs-json(5) documents the fields.
-import { useEffect, useLayoutEffect, useState } from './preact.js';
-import { parseRoute } from './route.js';
-import { withTimeZone } from './time.js';
-
-const sessionKeys = ['token', 'host', 'copy', 'member'];
-const storeSession = (session) =>
-  sessionKeys.forEach((key) => sessionStorage.setItem(key, session[key] ?? ''));
-const authorisation = (token) => ({ Authorization: `Bearer ${token ?? ''}` });
-
-/// Moves the parameters of the URL that `vxs web` prints (#host=xen1&token=…) into session storage,
-/// which is private to this tab. Returns false if the URL has no token.
-export function storeTokenFromUrl() {
-  const params = new URLSearchParams(location.hash.slice(1));
-  if (!params.has('token')) return false;
-  storeSession(Object.fromEntries(params));
-  history.replaceState(null, '', '#/');
-  return true;
-}
-
-/// Passes the token between the open tabs of this origin, so that a link works in a new tab. The
-/// promise resolves once this tab has a token. A cookie would also reach servers on other ports of
-/// localhost, and local storage would keep the token for the next program that uses this port.
-export function shareToken() {
-  const channel = new BroadcastChannel('session');
-  const hasToken = () => Boolean(sessionStorage.getItem('token'));
-  return new Promise((resolve) => {
-    channel.onmessage = async ({ data }) => {
-      if (data === 'request') {
-        if (hasToken()) channel.postMessage({ ...sessionStorage });
-      } else if (!hasToken()) {
-        // The other tab may be left over from an earlier server.
-        const request = { method: 'HEAD', headers: authorisation(data.token) };
-        const response = await fetch('/api/status', request).catch(() => null);
-        if (!response?.ok) return;
-        storeSession(data);
-        resolve();
-      }
-    };
-    if (hasToken()) resolve();
-    else channel.postMessage('request');
-  });
-}
-
-/// Returns the name of the server's host in its pool, or '' if no other host can be selected.
-export const memberName = () => sessionStorage.getItem('member') ?? '';
-/// Returns the host whose history the page shows.
-export const hostName = () =>
-  (memberName() && parseRoute().fields.host) || (sessionStorage.getItem('host') ?? '');
-export const isOtherHost = () => memberName() !== '' && hostName() !== memberName();
-/// Returns true if the history comes from --repository.
-export const isSavedHistory = () => Boolean(sessionStorage.getItem('copy'));
-/// Returns true if the server's own daemon does not write the history.
-export const isExternalRepository = () => isSavedHistory() || isOtherHost();
-/// Returns true if the history is a file from `vxs report`.
-export const isReport = () => sessionStorage.getItem('copy') === 'report';
-/// Returns true if the history was converted from a log, a dump or a daemon's tree.
-export const isConversion = () => sessionStorage.getItem('copy') === 'once';
-
-/// Guests control names and values. Invisible characters and bidirectional controls are escaped as
-/// in vxs: \n, \x1b, \u202e.
-const invisibleCharacters =
-  // eslint-disable-next-line no-control-regex
-  /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g;
-const escapes = { '\n': '\\n', '\t': '\\t', '\r': '\\r', '\0': '\\0' };
-export function escapeInvisible(text) {
-  return text.replace(invisibleCharacters, (c) => {
-    const code = c.charCodeAt(0).toString(16);
-    return (
-      escapes[c] ??
-      (code.length > 2 ? `\\u${code.padStart(4, '0')}` : `\\x${code.padStart(2, '0')}`)
-    );
-  });
-}
-/// Replaces each field NAME with the escaped bytes of NAME_base64, which vxs adds for binary data.
-function decodeBase64Fields(row) {
-  for (const [key, value] of Object.entries(row)) {
-    if (!key.endsWith('_base64')) continue;
-    const bytes = atob(value).replace(/[\x80-\xff]/g, (c) => `\\x${c.charCodeAt(0).toString(16)}`);
-    row[key.slice(0, -'_base64'.length)] = escapeInvisible(bytes);
-  }
-  return row;
-}
-const parseRow = (line) =>
-  JSON.parse(line, (_, value) => {
-    if (typeof value === 'string') return escapeInvisible(value);
-    return value !== null && typeof value === 'object' && !Array.isArray(value)
-      ? decodeBase64Fields(value)
-      : value;
-  });
-
-export class ApiError extends Error {
-  constructor(text, status) {
-    super(text);
-    this.status = status;
-  }
-}
-
-function apiUrl(command, fields) {
-  const query = new URLSearchParams();
-  if (memberName() && !command.startsWith('pool')) query.set('host', hostName());
-  for (const [name, value] of Object.entries(fields)) {
-    for (const item of [value].flat()) {
-      if (item === undefined || item === null || item === '' || item === false) continue;
-      query.append(
-        name,
-        ['since', 'until', 'at', 'from', 'to'].includes(name) ? withTimeZone(item) : item,
-      );
-    }
-  }
-  return `/api/${command}?${query}`;
-}
-
-/// Runs a command and yields its rows as they arrive. `signal` cancels the request. Throws ApiError
-/// if vxs or the server reports an error, or the browser's own exception if the server is
-/// unreachable. Omits the row with the age of a copy, unless `includesCopy` is set.
-export async function* streamRows(command, fields = {}, signal = undefined, includesCopy = false) {
-  const response = await fetch(apiUrl(command, fields), {
-    headers: authorisation(sessionStorage.getItem('token')),
-    signal,
-  });
-  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-  let partialLine = '';
-  try {
-    for (;;) {
-      const { done, value } = await reader.read();
-      if (done) return;
-      const lines = (partialLine + value).split('\n');
-      partialLine = lines.pop();
-      for (const line of lines) {
-        if (line === '') continue; // Keep-alive.
-        const row = parseRow(line);
-        if (row.error !== undefined && !row.schema) throw new ApiError(row.error, response.status);
-        if (includesCopy || !row.schema?.startsWith('copy_note/')) yield row;
-      }
-    }
-  } finally {
-    reader.cancel().catch(() => {}); // Terminates the command if the caller stopped early.
-  }
-}
+// Runs the queries of the views, and keeps their results up to date.
+import { apiUrl, runCommand } from './api.js';
+import {
+  createContext,
+  useContext,
+  useEffect,
+  useLayoutEffect,
+  useMemo,
+  useState,
+} from './preact.js';
+import { isSavedHistory } from './session.js';
 
 const maxPauseMs = 5000;
 
@@ -173,7 +43,8 @@ class RefreshGroup {
 const foreground = new RefreshGroup(150);
 const background = new RefreshGroup(3000);
 const pool = new RefreshGroup(3000); // These queries are slow while a host is unreachable.
-const scheduleRefresh = () => [foreground, background, pool].forEach((group) => group.schedule());
+export const scheduleRefresh = () =>
+  [foreground, background, pool].forEach((group) => group.schedule());
 
 /// While `isEnabled` is set, also refreshes the queries every ten seconds. This is for results that
 /// change without a commit, such as a wait that times out.
@@ -187,30 +58,33 @@ export function usePeriodicRefresh(isEnabled) {
   }, [isEnabled]);
 }
 
+/// The queries whose last run did not reach the server.
+const interrupted = new Set();
+const retryDelayMs = 2000;
+
 /// Refreshes the queries whenever the history changes, as long as the page is visible. Calls
-/// `onStatus` with 'live', 'disconnected', 'unavailable' or 'unauthorised'.
-/// Returns a function that stops it.
-export function followHistory(onStatus) {
+/// `onStatus` with 'live', 'disconnected', 'unavailable' or 'unauthorised', and `onPulse` with the
+/// state of the daemon; see web/daemon_probe.hh. Returns a function that stops it.
+export function followHistory(onStatus, onPulse) {
   let controller = new AbortController();
   async function listen(signal) {
-    for (let retryDelay = 1000; !signal.aborted; retryDelay = Math.min(2 * retryDelay, 15_000)) {
+    while (!signal.aborted) {
+      let delayMs = retryDelayMs;
       try {
-        for await (const row of streamRows(
-          'log',
-          { path: '/', follow: 1, graph: 1, limit: 1 },
-          signal,
-        )) {
-          if (row.note === undefined) onStatus('live');
-          retryDelay = 1000;
-          scheduleRefresh();
+        const fields = { path: '/', follow: 1, graph: 1, limit: 1 };
+        for await (const { limit, pulse } of runCommand('log', fields, signal, true)) {
+          if (!limit) onStatus('live');
+          if (pulse === undefined) scheduleRefresh();
+          else onPulse(pulse);
+          for (const run of [...interrupted]) run();
         }
-      } catch (error) {
+      } catch ({ kind }) {
         if (signal.aborted) return;
-        const failure = isOtherHost() && error.status ? 'unavailable' : 'disconnected';
-        onStatus(error.status === 401 ? 'unauthorised' : failure);
-        if (error.status === 401) return;
+        if (kind === 'unauthorised') return onStatus(kind);
+        onStatus(kind === 'unreachable' ? 'disconnected' : 'unavailable');
+        if (kind !== 'unreachable') delayMs *= 3;
       }
-      await new Promise((resolve) => setTimeout(resolve, retryDelay));
+      await new Promise((resolve) => setTimeout(resolve, delayMs));
     }
   }
   const restart = () => {
@@ -239,76 +113,67 @@ export function useHasPainted() {
   return hasPainted;
 }
 
-/// Returns true if vxs does not vouch for the rows. `limits` is `expired` from useQuery().
-export const isUnknown = (limits) => limits.some((row) => row.schema.startsWith('unknown/'));
+/// A function that adds an entry to the enclosing `Answers`, and returns the one that removes it.
+export const AnswersContext = createContext(null);
 
-const emptyResult = {
-  rows: [],
-  expired: [],
-  isComplete: false,
-  isStale: false,
-  error: null,
-  note: null,
-  copy: null,
-};
+const emptyResult = { rows: [], limits: [], copy: null, error: null, isComplete: false };
 
-/// Runs a query and returns {rows, expired, isComplete, isStale, error, note, copy}.
-/// `copy` has the age of another host's history, and `expired`
-/// lists the expired or unrecorded ranges that limit the rows. No request is made if `command` is
-/// null. The previous rows remain visible during a refresh and when only `limit` changes. Options:
-/// isBackground  is refreshed less often, and does not delay the other queries   isImmutable
-/// later changes cannot affect the result, so it is not refreshed   keepsRows     the previous rows
-/// remain visible, with `isStale` set, when any field changes   maxRows       ends the query after
-/// this many rows
-export function useQuery(
-  command,
-  fields = {},
-  { isBackground = false, isImmutable = false, keepsRows = false, maxRows = Infinity } = {},
-) {
+/// Runs a query, unless `command` is null. The enclosing `Answers` shows its limits. Returns:
+///   rows        the objects of the result, so far
+///   limits      see api.js
+///   copy        the age of another host's history, or null
+///   error       an ApiError, or null
+///   isComplete  the command has ended
+///   isStale     the rows are a complete result for earlier fields
+/// The previous rows remain during a refresh, and when only `limit` changes. Options:
+///   isBackground  it is refreshed less often, and does not delay the other queries
+///   isImmutable   later changes cannot affect the result, so it is not refreshed
+///   isLookup      the rows only supply links or suggestions, so their limits are not shown
+///   keepsRows     the previous rows remain, and look stale, when any field changes
+///   maxRows       ends the query after this many rows
+///   mayBeInvalid  the fields are a guess, so the error for an invalid one is not shown
+export function useQuery(command, fields = {}, options = {}) {
+  const { isBackground, isImmutable, isLookup, keepsRows, maxRows, mayBeInvalid } = options;
   const url = command === null ? null : apiUrl(command, fields);
-  const queryKey = url && (keepsRows ? command : apiUrl(command, { ...fields, limit: '' }));
+  const subject = url && apiUrl(command, { ...fields, limit: '' });
+  const queryKey = url && (keepsRows ? command : subject);
   const [result, setResult] = useState({ ...emptyResult, queryKey });
   // Unlike useEffect, this sends the request before the browser paints, so the two overlap.
   useLayoutEffect(() => {
     if (command === null) return undefined;
     const controller = new AbortController();
+    const { signal } = controller;
     let isFirst = true;
+    let latestRun = 0;
     async function run() {
-      const rows = [];
-      const expired = [];
-      let note = null;
-      let copy = null;
-      let error = null;
+      interrupted.delete(run);
+      const thisRun = ++latestRun;
+      const next = { ...emptyResult, queryKey, subject, url, rows: [], limits: [] };
       let lastUpdate = performance.now();
       try {
-        for await (const row of streamRows(command, fields, controller.signal, true)) {
-          if (row.schema?.startsWith('copy_note/')) copy = row;
-          else if (
-            /^(ambiguous_time|expired|missing|unknown|omitted_\w+|\w+_note)\//.test(row.schema)
-          )
-            expired.push(row);
-          else if (row.note === undefined) rows.push(row);
-          else note = row.note;
-          if (rows.length === maxRows) break;
+        for await (const { row, limit, copy } of runCommand(command, fields, signal)) {
+          if (row) next.rows.push(row);
+          if (limit) next.limits.push(limit);
+          next.copy = copy ?? next.copy;
+          if (next.rows.length === maxRows) break;
           // On the first load, show partial results of a slow query every 100 ms.
           if (isFirst && performance.now() - lastUpdate > 100) {
-            const partial = { ...emptyResult, queryKey, rows: [...rows] };
+            const partial = { ...next, rows: [...next.rows] };
             setResult((old) => (old.queryKey === queryKey && old.isComplete ? old : partial));
             lastUpdate = performance.now();
           }
         }
-      } catch (caught) {
-        if (controller.signal.aborted) return;
-        error =
-          caught instanceof ApiError
-            ? caught
-            : new ApiError('Cannot reach the server. Check that vxs web is running.', 0);
-        // Keep the old rows; the header reports the outage.
-        if (error.status === 0 && !isFirst) return;
+      } catch (error) {
+        if (signal.aborted) return;
+        if (error.kind === 'unreachable') {
+          interrupted.add(run);
+          if (!isFirst) return; // Keep the old rows; the overview reports the outage.
+          next.rows = [];
+        }
+        next.error = error;
       }
       isFirst = false;
-      if (!controller.signal.aborted)
-        setResult({ queryKey, url, rows, expired, note, copy, error, isComplete: true });
+      if (!signal.aborted && thisRun === latestRun) setResult({ ...next, isComplete: true });
       signalFirstPaint();
     }
     run();
@@ -317,8 +182,29 @@ export function useQuery(
     return () => {
       controller.abort();
       queries.delete(run);
+      interrupted.delete(run);
     };
   }, [url, isImmutable]);
-  if (result.queryKey !== queryKey) return emptyResult;
-  return result.url === url ? result : { ...result, isComplete: false, isStale: result.isComplete };
+  const current = useMemo(() => {
+    if (result.queryKey !== queryKey) return emptyResult;
+    return result.url === url
+      ? result
+      : { ...result, isComplete: false, isStale: result.isComplete };
+  }, [result, url]);
+  const addEntry = useContext(AnswersContext);
+  useLayoutEffect(() => {
+    if (command === null || isLookup) return undefined;
+    const { limits, error, isComplete, isStale } = current;
+    return addEntry({
+      limits,
+      error: mayBeInvalid && error?.kind === 'invalid' ? null : error,
+      isLoading: !isComplete,
+      isReplaced: isStale && current.subject !== subject,
+    });
+  }, [current, url]);
+  return current;
 }
+
+/// Returns true if vxs does not vouch for the result of useQuery().
+export const isUnknown = ({ limits, error }) =>
+  error?.kind === 'unknown' || limits.some((limit) => limit.isUnknown);

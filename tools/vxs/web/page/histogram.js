@@ -5,8 +5,11 @@ import { useSize } from './gestures.js';
 import { toPercent } from './lanes.js';
 import { html, useRef, useState } from './preact.js';
 import { navigate, urlWith } from './route.js';
-import { formatDateTime, formatDuration, parseTime, ticks } from './time.js';
+import { formatDateTime, formatDuration, formatTimestamp, parseTime, ticks } from './time.js';
 import { classes, formatCount } from './widgets.js';
+
+/// In milliseconds. The end of an interval is exclusive, but that of a range is not.
+const microsecond = 0.001;
 
 export function Histogram({
   route: {
@@ -38,7 +41,7 @@ export function Histogram({
     navigate(
       urlWith({
         since: rows[Math.min(...indices)].start_time,
-        until: rows[Math.max(...indices)].end_time,
+        until: formatTimestamp(parseTime(rows[Math.max(...indices)].end_time) - microsecond),
       }),
     );
   };

@@ -1,9 +1,10 @@
 // The Hosts view. Shows `vxs pool status`, and the VMs of all hosts with links to their diagnoses.
 import { usePeriodicRefresh, useQuery } from './client.js';
+import { Placeholder } from './limits.js';
 import { html } from './preact.js';
 import { routeUrl } from './route.js';
 import { formatDateTime, parseTime } from './time.js';
-import { classes, Placeholder, Problem } from './widgets.js';
+import { classes, Problem } from './widgets.js';
 
 const formatMoment = (time) => (time ? formatDateTime(parseTime(time), false) : '?');
 
@@ -41,7 +42,8 @@ function describeHaStore(row) {
 }
 
 function PoolStatus() {
-  const { rows, error, isComplete } = useQuery('pool-status');
+  const query = useQuery('pool-status');
+  const { rows } = query;
   const [stores, problems, [summary]] = ['pool_store/', 'pool_problem/', 'pool_summary/'].map(
     (kind) => rows.filter((row) => row.schema.startsWith(kind)),
   );
@@ -59,7 +61,7 @@ function PoolStatus() {
     ${problems.map((problem) => html`<${Problem} ...${problem} />`)}
     ${
       hosts.length === 0
-        ? html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No hosts." />`
+        ? html`<${Placeholder} query=${query} emptyText="No hosts." />`
         : html`
             <${Table} title="Hosts" columns=${['Host', 'State', 'Last seen', 'VMs', 'Version']}>
               ${hosts.map((row) => html`<${HostRow} key=${row.store} row=${row} />`)}
@@ -97,7 +99,8 @@ function VmRow({ row }) {
 }
 
 export function Hosts() {
-  const { rows, error, isComplete } = useQuery('pool');
+  const query = useQuery('pool');
+  const { rows, error } = query;
   usePeriodicRefresh(true);
   return html`
     <div class="view hosts">
@@ -105,8 +108,7 @@ export function Hosts() {
       ${
         (error || rows.length === 0) &&
         html`
-          <${Placeholder} error=${error} isComplete=${isComplete}
-            emptyText="No host has reported any VMs." />
+          <${Placeholder} query=${query} emptyText="No host has reported any VMs." />
         `
       }
       ${

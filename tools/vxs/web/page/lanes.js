@@ -32,6 +32,9 @@ function bar(range, kind, from, to) {
 /// A VM or device without a start time is older than the history.
 const startOf = (item) => parseTime(item.start_time) || -Infinity;
 
+/// Returns 'earlier' or 'later' for a VM or device that is outside the range.
+export const sideOf = (range, item) => (startOf(item) > range.to ? 'later' : 'earlier');
+
 /// Returns a device's bars. Their kinds are starting, connected, failed, not-reached and idle.
 export function deviceBars(range, instance, device) {
   const { outcome, connect_duration_us: connectDuration } = device;
@@ -63,9 +66,13 @@ export const instanceBar = (range, instance) =>
   bar(range, 'running', startOf(instance), parseTime(instance.end_time ?? instance.as_of_time));
 
 /// Positions the annotation for a set of bars: after them if there is space, otherwise before them,
-/// and inside them as a last resort.
-export function placeAnnotation(bars) {
-  if (bars.length === 0) return null;
+/// and inside them as a last resort. Without bars, it is at the edge on their `side`.
+export function placeAnnotation(bars, side) {
+  if (bars.length === 0) {
+    return side === 'later'
+      ? { kind: 'before', style: { right: 0 } }
+      : { kind: 'after', style: { left: 0 } };
+  }
   const left = bars[0].left;
   const right = bars.at(-1).left + bars.at(-1).width;
   if (right < 62) return { kind: 'after', style: { left: `${right}%` } };

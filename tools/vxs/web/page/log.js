@@ -4,29 +4,31 @@ import { useQuery } from './client.js';
 import { filterOf, Filters } from './filters.js';
 import { layOutGraph } from './graph.js';
 import { Histogram } from './histogram.js';
+import { Placeholder } from './limits.js';
 import { html, useEffect, useMemo, useRef, useState } from './preact.js';
 import { isWatch } from './races.js';
 import { navigate, urlWith } from './route.js';
 import { zoneName } from './time.js';
-import { Expired, Placeholder } from './widgets.js';
 
 const pageSize = 200;
 
 function Changes({ filter, isCollapsed, hidesWatches, route }) {
   const [limit, setLimit] = useState(pageSize);
   const [{ around, until }, setWindow] = useState({});
-  const { rows, expired, error, isComplete } = useQuery('log', {
+  const query = useQuery('log', {
     ...filter,
     until: until ?? filter.until,
     graph: 1,
     limit,
   });
-  const groups = useMemo(() => {
-    const shown = hidesWatches ? rows.filter((row) => !isWatch(row)) : rows;
-    return isCollapsed ? groupRepeats(shown, Boolean(filter.vm)) : shown.map((row) => [row]);
-  }, [rows, isCollapsed, hidesWatches]);
-  const graph = useMemo(() => layOutGraph(groups.map(([row]) => row)), [groups]);
+  const { rows, isComplete } = query;
   const hasMore = isComplete && rows.length >= limit;
+  const groups = useMemo(() => {
+    const cuts = { isVmLog: Boolean(filter.vm), hasOlder: hasMore || !isComplete, hasNewer: until };
+    const shown = hidesWatches ? rows.filter((row) => !isWatch(row)) : rows;
+    return isCollapsed ? groupRepeats(shown, cuts) : shown.map((row) => [row]);
+  }, [query, isCollapsed, hidesWatches]);
+  const graph = useMemo(() => layOutGraph(groups.map(([row]) => row)), [groups]);
   // Look past a flood of repeats, within bounds, until there is a screenful of rows.
   const needsMore = hasMore && groups.length < 40 && limit < 600;
   useEffect(() => void (needsMore && setLimit(3 * limit)), [needsMore, limit]);
@@ -50,7 +52,7 @@ function Changes({ filter, isCollapsed, hidesWatches, route }) {
   if (groups.length === 0 && !hasMore)
     return html`
       ${newest}
-      <${Placeholder} error=${error} isComplete=${isComplete}
+      <${Placeholder} query=${query}
         emptyText="No changes match these filters in this time range." />
     `;
   return html`
@@ -64,7 +66,6 @@ function Changes({ filter, isCollapsed, hidesWatches, route }) {
       </div>
       ${newest}
       <${ChangeList} groups=${groups} cells=${graph.cells} route=${route} />
-      <${Expired} ranges=${expired} />
       ${
         hasMore &&
         html`<button class="more" onClick=${() => setLimit(3 * limit)}>Load older changes</button>`
@@ -80,7 +81,8 @@ export function Log({ route }) {
   const canCollapse = !(filter.by || filter.value || filter.op);
   const isCollapsed = canCollapse && !route.fields.repeats;
   // As in `vxs log VM`. The query needs `graph` for failed attempts, and so returns watches too.
-  const hidesWatches = Boolean(filter.vm) && !(filter.path || filter.by || filter.op);
+  const hidesWatches =
+    Boolean(filter.vm) && !(filter.path || filter.by || filter.op || filter.value);
   return html`
     <div class="view log">
       <h2 class="visually-hidden">Log</h2>

@@ -1,48 +1,44 @@
 // The overview below the navigation bar: the daemon's health and load, and the VMs that have failed
 // recently or are still waiting.
+import { runCommand } from './api.js';
 import {
-  isConversion,
-  isExternalRepository,
-  isOtherHost,
-  isReport,
   isUnknown,
-  streamRows,
+  scheduleRefresh,
   useHasPainted,
   usePeriodicRefresh,
   useQuery,
 } from './client.js';
-import { html, useEffect, useState } from './preact.js';
+import { Limits } from './limits.js';
+import { html, useEffect, useRef, useState } from './preact.js';
+import { isConversion, isExternalRepository, isOtherHost, isReport } from './session.js';
 import { formatDateTime, parseTime } from './time.js';
 import { VmCard, vmLabel, vmUrl } from './vms.js';
-import { formatCount, Menu, Problem } from './widgets.js';
+import { capitalise, classes, formatCount, Menu, Problem } from './widgets.js';
 
-const maxListedVms = 50;
 const problemNames = { failed: 'failed', unknown: 'unknown', in_progress: 'in progress' };
 
 /// Returns the latest object from `vxs status`, or null. Its additional field `requestRate` is the
-/// number of requests per second since the previous poll, or null. Polls once a minute, because a
-/// crashed daemon produces no change that would trigger a refresh. The second poll comes early, to
-/// provide the first rate.
-export function useStatus(isEnabled) {
+/// number of requests per second since the previous poll, or null. Polls once a minute, and when
+/// the daemon's `pulse` changes. The next poll then comes early, to provide a rate.
+export function useStatus(isEnabled, pulse) {
   const [status, setStatus] = useState(null);
+  const previous = useRef({});
   useEffect(() => {
     if (!isEnabled) return undefined;
-    let previous = null;
+    const controller = new AbortController();
     async function poll() {
       try {
         if (document.hidden) return;
-        for await (const row of streamRows('status')) {
-          if (!row.problems) continue;
+        for await (const { row } of runCommand('status', {}, controller.signal)) {
+          if (!row) continue;
+          const { pid, restarts, requests, at } = previous.current;
           const sample = { at: performance.now(), ...row.daemon };
-          const isSameRun =
-            row.daemon && previous?.pid === sample.pid && previous.restarts === sample.restarts;
-          setStatus({
-            ...row,
-            requestRate: isSameRun
-              ? (1000 * (sample.requests - previous.requests)) / (sample.at - previous.at)
-              : null,
-          });
-          previous = sample;
+          const isSameRun = row.daemon && pid === sample.pid && restarts === sample.restarts;
+          const requestRate = isSameRun
+            ? (1000 * (sample.requests - requests)) / (sample.at - at)
+            : null;
+          setStatus({ ...row, requestRate });
+          previous.current = sample;
         }
       } catch {
         // followHistory() already reports an unreachable server.
@@ -54,15 +50,22 @@ export function useStatus(isEnabled) {
       : [setTimeout(poll, 2000), setInterval(poll, 60_000)];
     document.addEventListener('visibilitychange', poll);
     return () => {
+      controller.abort();
       timers.forEach((timer) => clearTimeout(timer));
       document.removeEventListener('visibilitychange', poll);
     };
-  }, [isEnabled]);
+  }, [isEnabled, pulse]);
+  // The limits of the answers depend on the daemon. The first pulse only confirms its state.
+  const wasKnown = useRef(false);
+  useEffect(() => {
+    if (wasKnown.current || pulse === 'silent') scheduleRefresh();
+    wasKnown.current = pulse !== '';
+  }, [pulse]);
   return status;
 }
 
 /// Returns [class, text, tooltip] for the health badge.
-function describeHealth(connection, status, problems) {
+function describeHealth(connection, pulse, status, problems) {
   if (connection === 'disconnected')
     return [
       'disconnected',
@@ -70,7 +73,13 @@ function describeHealth(connection, status, problems) {
       'Reconnecting automatically. Check that vxs web and any SSH tunnel are still running',
     ];
   if (connection === 'unavailable')
-    return ['critical', 'No copy', 'Cannot read the history of this host'];
+    return [
+      'critical',
+      isOtherHost() ? 'No copy' : 'No history',
+      'Cannot read the history of this host',
+    ];
+  if (pulse === 'silent' && !isExternalRepository())
+    return ['critical', 'Daemon not responding', 'The data shown may be out of date'];
   if (connection === 'connecting' || !status) return ['connecting', 'Connecting…', ''];
   if (isOtherHost()) return ['repository', 'Copy', 'Showing a copy of the history of this host'];
   if (isReport()) return ['repository', 'Report', 'Showing a filtered part of a history'];
@@ -120,26 +129,28 @@ function Figures({ status: { daemon, history, requestRate } }) {
 }
 
 function VmProblems() {
-  const { rows, expired, error, isComplete } = useQuery(
+  // The menu has the limits, because they do not concern the view.
+  const query = useQuery(
     useHasPainted() ? 'why' : null,
-    {},
-    { isBackground: true, maxRows: maxListedVms },
+    { period: 1 },
+    { isBackground: true, isLookup: true },
   );
+  const { error, limits, isComplete } = query;
+  const [period, ...rows] = query.rows;
   usePeriodicRefresh(rows.some((row) => row.verdict === 'in_progress'));
-  if (rows.length === 0) {
-    if (error && error.status !== 404)
-      return html`<span class="figure error" title=${error.message}>Cannot diagnose VMs</span>`;
-    if (isUnknown(expired))
-      return html`<span class="figure error">Recent VM failures are unknown</span>`;
-    return (
-      isComplete &&
-      html`
-        <span class="figure">
-          No recent VM failures${expired.length > 0 && ' (some history is missing)'}
-        </span>
-      `
-    );
+  if (!isComplete) return null;
+  const heading = html`
+    <p class="period">${period?.summary ?? capitalise(error?.message ?? '')}</p>
+    <${Limits} limits=${limits} />
+  `;
+  if (rows.length === 0 && (error || isUnknown(query))) {
+    return html`
+      <span class="vm-problems in_progress">
+        <${Menu} id="vm-problems" label="VM failures are unknown">${heading}<//>
+      </span>
+    `;
   }
+  if (rows.length === 0) return html`<span class="figure period">${period?.summary}</span>`;
   const groups = Object.entries(problemNames)
     .map(([verdict, name]) => [name, rows.filter((row) => row.verdict === verdict)])
     .filter(([, vms]) => vms.length > 0);
@@ -147,9 +158,12 @@ function VmProblems() {
   const label = groups
     .map(([name, { length }], i) => `${i === 0 ? formatCount(length, 'VM') : length} ${name}`)
     .join(', ');
+  const start = formatDateTime(parseTime(period.start_time), false);
+  const since = start && `since ${start.slice(0, -':00'.length)}`;
   return html`
     <span class=${`vm-problems ${first.verdict}`}>
-      <${Menu} id="vm-problems" label=${rows.length === maxListedVms ? `At least ${label}` : label}>
+      <${Menu} id="vm-problems" label=${html`${label} <small>${since}</small>`}>
+        ${heading}
         ${rows.map((row) => html`<${VmCard} instance=${row} />`)}
       <//>
       <a class="latest" href=${vmUrl(first)}><b>${vmLabel(first)}</b> ${first.summary}</a>
@@ -157,14 +171,16 @@ function VmProblems() {
   `;
 }
 
-/// `connection` is the state that followHistory() reports, or 'connecting'.
-export function Overview({ connection, status }) {
+/// `connection` and `pulse` are those of followHistory(). `connection` starts as 'connecting'.
+export function Overview({ connection, pulse, status }) {
   const problems = status?.problems.filter((problem) => problem.severity !== 'info') ?? [];
-  const [kind, text, title] = describeHealth(connection, status, problems);
+  const [kind, text, title] = describeHealth(connection, pulse, status, problems);
+  const isLost = connection === 'disconnected' || (pulse === 'silent' && !isExternalRepository());
   return html`
-    <section id="overview" aria-label="Overview">
+    <section id="overview" aria-label="Overview" class=${classes(isLost && 'lost')}>
       <span class=${`state ${kind}`} title=${title} role="status">${text}</span>
-      ${status && html`<${Figures} status=${status} />`}
+      ${isLost && html`<span>The data shown may be out of date.</span>`}
+      ${status && !isLost && html`<${Figures} status=${status} />`}
       <${VmProblems} />
     </section>
     ${problems.map((problem) => html`<${Problem} ...${problem} />`)}

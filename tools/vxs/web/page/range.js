@@ -1,17 +1,17 @@
 // The time range that all views share, and its picker. The range is the `since` and `until` fields
 // of the URL. Each is any revision that vxs accepts, or absent for an open end.
-import { isSavedHistory } from './client.js';
-import { html, useContext } from './preact.js';
+import { runCommand } from './api.js';
+import { html, useState } from './preact.js';
 import { navigate, urlWith } from './route.js';
 import {
   formatDate,
   formatDateTime,
   formatTime,
-  parseTime,
-  withTimeZone,
+  formatTimestamp,
+  parseTimestamp,
   zoneName,
 } from './time.js';
-import { Menu, StatusContext } from './widgets.js';
+import { capitalise, Menu } from './widgets.js';
 
 const presets = {
   '-5m': 'Last 5 minutes',
@@ -21,83 +21,86 @@ const presets = {
   '-1d': 'Last day',
   '-7d': 'Last 7 days',
 };
-const unitMs = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-/// Converts an age such as -5m or a time to milliseconds since 1970. Returns NaN for any other
-/// revision.
-function resolve(revision = '', now = Date.now()) {
-  const [isAge, count, unit] = /^-?(\d+)([smhd])$/.exec(revision) ?? [];
-  if (isAge) return now - count * unitMs[unit];
-  const time = withTimeZone(revision);
-  return /^\d{4}-\d\d-\d\dT/.test(time) ? Date.parse(time) : NaN;
-}
-
-/// Returns the range of `fields` as {from, to} in milliseconds. An open end is infinite.
-export const rangeOf = ({ since, until }) => ({
-  from: resolve(since) || -Infinity,
-  to: resolve(until) || Infinity,
-});
-/// The inverse of rangeOf(), for a finite range.
+/// Returns the fields of the URL for {from, to} in milliseconds.
 export const rangeFields = ({ from, to }) => ({
-  since: new Date(from).toISOString(),
-  until: new Date(to).toISOString(),
+  since: formatTimestamp(from),
+  until: formatTimestamp(to),
 });
 
-function describe({ since = '', until = '' }) {
+/// A revision from a chart or a link is shown in the browser's time zone, and any other as typed.
+const displayText = (revision = '', hasMilliseconds = true) =>
+  formatDateTime(parseTimestamp(revision), hasMilliseconds) || revision;
+export const describeRevision = (revision) => displayText(revision, false).replace(/^\d+$/, '#$&');
+
+function describe({ since, until }) {
+  if (!since) return until ? `Until ${describeRevision(until)}` : 'All time';
   if (!until)
-    return since
-      ? Object.hasOwn(presets, since)
-        ? presets[since]
-        : `Since ${describeEnd(since)}`
-      : 'All time';
-  if (!since) return `Until ${describeEnd(until)}`;
-  const [from, to] = [resolve(since), resolve(until)];
-  return (
-    `${describeEnd(since)} – ` +
-    `${to && formatDate(from) === formatDate(to) ? formatTime(to, false) : describeEnd(until)}`
-  );
+    return Object.hasOwn(presets, since) ? presets[since] : `Since ${describeRevision(since)}`;
+  const [from, to] = [since, until].map(parseTimestamp);
+  const isOneDay = to && formatDate(from) === formatDate(to);
+  const end = isOneDay ? formatTime(to, false) : describeRevision(until);
+  return `${describeRevision(since)} – ${end}`;
 }
-const describeEnd = (revision) =>
-  resolve(revision) ? formatDateTime(resolve(revision), false) : revision.replace(/^\d+$/, '#$&');
+
+/// Returns the reason why vxs rejects a range, or ''.
+async function findRangeError(range) {
+  try {
+    for await (const { row } of runCommand('vms', { ...range, period: 1, limit: 1 }))
+      if (row) break;
+  } catch (error) {
+    if (error.kind === 'invalid') return error.message;
+  }
+  return '';
+}
+
+function RangeForm({ fields }) {
+  const [error, setError] = useState('');
+  async function submit(event) {
+    event.preventDefault();
+    // An end that was not edited keeps its precision.
+    const range = Object.fromEntries(
+      [...new FormData(event.target)].map(([name, text]) => [
+        name,
+        text === displayText(fields[name]) ? fields[name] : text.trim(),
+      ]),
+    );
+    const reason = await findRangeError(range);
+    setError(reason);
+    if (reason) return;
+    event.target.closest('.menu').open = false;
+    navigate(urlWith(range));
+  }
+  return html`
+    <form onSubmit=${submit}>
+      ${Object.entries({ since: 'From', until: 'To' }).map(
+        ([name, label]) => html`
+          <label>
+            ${label}
+            <input name=${name} defaultValue=${displayText(fields[name])} spellcheck=${false}
+              autocomplete="off" autocapitalize="off" />
+          </label>
+        `,
+      )}
+      <small>A time (07:24, 2026-11-22 07:24:05), an age (2h) or a sequence number</small>
+      ${error && html`<p class="error" role="alert">${capitalise(error)}</p>`}
+      <button>Apply range</button>
+    </form>
+  `;
+}
 
 export function RangePicker({ route }) {
   const { since, until } = route.fields;
-  // A copy of a history may be old, so its presets count back from its last change.
-  const end = parseTime(useContext(StatusContext)?.history?.time);
-  const presetStart = (age) =>
-    isSavedHistory() && end ? new Date(resolve(age, end)).toISOString() : age;
-  const inputValue = (revision) =>
-    resolve(revision) ? formatDateTime(resolve(revision), false).replace(' ', 'T') : '';
-  const submit = (event) => {
-    event.preventDefault();
-    const values = [...new FormData(event.target)].map(([name, value]) => [
-      name,
-      value && new Date(value).toISOString(),
-    ]);
-    navigate(urlWith(Object.fromEntries(values)));
-  };
   return html`
     <span class=${`range ${since || until ? 'active' : ''}`}>
       <${Menu} id="range" label=${html`${describe(route.fields)} <small>${zoneName()}</small>`}>
         <nav>
           ${Object.entries(presets).map(
-            ([age, name]) => html`
-              <a href=${urlWith({ since: presetStart(age), until: '' })}>${name}</a>
-            `,
+            ([age, name]) => html`<a href=${urlWith({ since: age, until: '' })}>${name}</a>`,
           )}
           <a href=${urlWith({ since: '', until: '' })}>All time</a>
         </nav>
-        <form key=${`${since} ${until}`} onSubmit=${submit}>
-          <label>
-            From${' '}
-            <input type="datetime-local" step="1" name="since" defaultValue=${inputValue(since)} />
-          </label>
-          <label>
-            To${' '}
-            <input type="datetime-local" step="1" name="until" defaultValue=${inputValue(until)} />
-          </label>
-          <button>Apply range</button>
-        </form>
+        <${RangeForm} key=${`${since} ${until}`} fields=${route.fields} />
       <//>
       ${
         (since || until) &&

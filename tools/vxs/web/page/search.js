@@ -1,13 +1,15 @@
 // The Search view. Matches one search term against VMs, paths, commands, process IDs and values.
 import { ChangeList, revisionOf } from './changes.js';
 import { useQuery } from './client.js';
+import { Placeholder } from './limits.js';
 import { html, useEffect } from './preact.js';
 import { routeUrl, urlWith } from './route.js';
 import { useMatchingNames } from './search_box.js';
 import { instanceKey, VmCard } from './vms.js';
-import { Expired, Placeholder } from './widgets.js';
+import { domainsPath } from './xen.js';
 
 const maxNames = 10;
+const maxInstances = 20;
 
 /// Returns up to three searches of the log for `text`, each as {title, query}.
 function searchesFor(text) {
@@ -27,7 +29,11 @@ function searchesFor(text) {
 
 /// Adds the result of useQuery() to `search`, which may be undefined.
 function useSearch(search, { fields: { since, until } }) {
-  const result = useQuery(search ? 'log' : null, { since, until, ...search?.query, limit: 10 });
+  const result = useQuery(
+    search ? 'log' : null,
+    { since, until, ...search?.query, limit: 10 },
+    { mayBeInvalid: true },
+  );
   return search && { ...search, ...result };
 }
 
@@ -43,7 +49,11 @@ const ChangeResults = ({ title, query, rows, route }) =>
 /// Like useSearch(), for the commit whose ID starts with `id`. Also opens that commit.
 function useCommitSearch(id, route) {
   const isId = /^[\da-f]{7,40}$/.test(id);
-  const result = useQuery(isId ? 'show' : null, { commit: id }, { isImmutable: true });
+  const result = useQuery(
+    isId ? 'show' : null,
+    { commit: id },
+    { isImmutable: true, isLookup: true },
+  );
   // A number may also have been read as a sequence number.
   const rows = result.rows.filter((row) => row.commit?.startsWith(id));
   const change = rows[0] && revisionOf(rows[0]);
@@ -55,25 +65,34 @@ function useCommitSearch(id, route) {
 
 const cards = (rows) =>
   rows.map((instance) => html`<${VmCard} key=${instanceKey(instance)} instance=${instance} />`);
-const NewestInstance = ({ vm }) =>
-  cards(useQuery('vms', { vm, limit: 1 }, { isImmutable: true }).rows);
-
-/// Finds every instance of the VM that `text` identifies, and the `names` that contain `text`.
-function useVmSearch(text) {
-  const mayBeVm = !text.startsWith('/') && !/^#\d+$/.test(text);
-  const exact = useQuery(mayBeVm ? 'vms' : null, { vm: text, limit: 20 });
-  const { names, isComplete } = useMatchingNames(text, maxNames + 1, mayBeVm);
-  return mayBeVm && { ...exact, names, isComplete: isComplete && exact.isComplete };
+/// Omits the instance if it is among `listed`.
+function NewestInstance({ vm, listed }) {
+  const { rows } = useQuery('vms', { vm, limit: 1 }, { isImmutable: true, isLookup: true });
+  return cards(rows.filter((row) => !listed.map(instanceKey).includes(instanceKey(row))));
 }
 
-const VmResults = ({ text, rows, names }) => html`
+/// Finds the instances of the VM that `text` identifies or whose node it is, and the `names` that
+/// contain `text`.
+function useVmSearch(text) {
+  const [, domid] = new RegExp(`^${domainsPath}/(\\d+)(/|$)`).exec(text) ?? [];
+  const mayBeName = !text.startsWith('/') && !/^#\d+$/.test(text);
+  const vm = domid ? `dom${domid}` : mayBeName && text;
+  const exact = useQuery(vm ? 'vms' : null, { vm, limit: maxInstances }, { mayBeInvalid: true });
+  const { names, isComplete } = useMatchingNames(text, maxNames + 1, mayBeName);
+  return vm && { ...exact, names, isComplete: (isComplete || !mayBeName) && exact.isComplete };
+}
+
+const VmResults = ({ rows, names }) => html`
   <section>
     <h2>VMs</h2>
     ${cards(rows)}
+    ${
+      rows.length === maxInstances &&
+      html`<p class="placeholder">Only the newest ${maxInstances} instances are listed.</p>`
+    }
     ${names
       .slice(0, maxNames)
-      .filter((name) => name !== text)
-      .map((name) => html`<${NewestInstance} key=${name} vm=${name} />`)}
+      .map(({ vm_label: vm }) => html`<${NewestInstance} key=${vm} vm=${vm} listed=${rows} />`)}
     ${
       names.length > maxNames &&
       html`<p class="placeholder">More VMs match. Enter more of the name.</p>`
@@ -81,7 +100,7 @@ const VmResults = ({ text, rows, names }) => html`
   </section>
 `;
 
-/// Shows the sections that have matches, followed by the state and the limits of all the searches.
+/// Shows the sections that have matches, followed by the state of the searches.
 function Results({ text, route }) {
   const [first, second, third] = searchesFor(text);
   const vms = useVmSearch(text);
@@ -95,17 +114,15 @@ function Results({ text, route }) {
   const hasVms = vms && vms.rows.length + vms.names.length > 0;
   const isEmpty = !hasVms && changes.every(({ rows }) => rows.length === 0);
   const isComplete = all.every((result) => result.isComplete);
-  // The text need not be valid for every search (400).
-  const failure = all.find(({ error }) => error && ![400, 404].includes(error.status))?.error;
-  const error = failure ?? (isComplete ? changes.at(-1).error : null);
   return html`
-    ${hasVms && html`<${VmResults} text=${text} ...${vms} />`}
+    ${hasVms && html`<${VmResults} ...${vms} />`}
     ${changes.map((result) => html`<${ChangeResults} ...${result} route=${route} />`)}
+    ${!isComplete && html`<${Placeholder} />`}
     ${
-      (failure || isEmpty || !isComplete) &&
-      html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No matches." />`
+      isComplete &&
+      isEmpty &&
+      html`<${Placeholder} query=${changes.at(-1)} emptyText="No matches." />`
     }
-    <${Expired} ranges=${all.flatMap(({ expired }) => expired)} />
   `;
 }
 

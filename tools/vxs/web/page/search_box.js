@@ -3,18 +3,17 @@ import { useQuery } from './client.js';
 import { html, useState } from './preact.js';
 import { navigate, routeUrl } from './route.js';
 
-/// Returns {names, isComplete}: the names of current and past VMs that contain `text`, ignoring
-/// case. Names that start with it come first.
+/// Returns {names, isComplete}: the rows of `vxs vms --names` that contain `text`, ignoring case.
+/// Names that start with it come first.
 export function useMatchingNames(text, count, isEnabled = true) {
   const { rows, isComplete } = useQuery(
     isEnabled ? 'vms' : null,
     { names: 1, limit: 50_000 },
-    { isImmutable: true },
+    { isImmutable: true, isLookup: true },
   );
-  const position = (name) => name.toLowerCase().indexOf(text.toLowerCase());
-  const matches =
-    text === '' ? [] : rows.map((row) => row.vm).filter((name) => position(name) >= 0);
-  const rank = (name) => (name === text ? 0 : position(name) === 0 ? 1 : 2);
+  const position = ({ vm }) => vm.toLowerCase().indexOf(text.toLowerCase());
+  const matches = text === '' ? [] : rows.filter((row) => position(row) >= 0);
+  const rank = (row) => (row.vm === text ? 0 : position(row) === 0 ? 1 : 2);
   return { names: matches.sort((a, b) => rank(a) - rank(b)).slice(0, count), isComplete };
 }
 
@@ -27,7 +26,8 @@ export function SearchBox({ initialText }) {
     navigate(url);
     document.activeElement.blur();
   };
-  const openVm = (vm) => {
+  // A name alone may be a domid, or no valid argument.
+  const openVm = ({ vm_label: vm }) => {
     setText('');
     open(routeUrl('timeline', { vm }));
   };
@@ -64,7 +64,7 @@ export function SearchBox({ initialText }) {
               (name, i) => html`
                 <li id=${`suggestion-${i}`} role="option" aria-selected=${i === selected}
                   onClick=${() => openVm(name)}>
-                  ${name}
+                  ${name.vm}
                 </li>
               `,
             )}

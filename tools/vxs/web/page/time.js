@@ -30,19 +30,25 @@ export function zoneName(ms = Date.now()) {
     : `UTC${offset < 0 ? '−' : '+'}${Math.floor(Math.abs(offset) / 60)}` +
         `${minutes ? `:${pad2(minutes)}` : ''}`;
 }
-/// Appends the browser's UTC offset to a time that the user entered. The UI displays all times in
-/// that zone, but the host may be in another. Other revisions are returned unchanged.
-export function withTimeZone(revision) {
-  const [isTime, day = formatDate(Date.now()), hour = '0', rest = ':00'] =
-    /^(\d{4}-\d\d-\d\d)?[T ]?(?:(\d\d?)(:\d\d(?::\d\d(?:\.\d+)?)?))?$/.exec(revision) ?? [];
-  const local = `${day}T${pad2(hour)}${rest}`;
-  const offsetMinutes = -new Date(local).getTimezoneOffset();
-  if (!isTime || Number.isNaN(offsetMinutes)) return revision;
-  return (
-    `${local}${offsetMinutes < 0 ? '-' : '+'}` +
-    `${pad2(Math.floor(Math.abs(offsetMinutes) / 60))}${pad2(Math.abs(offsetMinutes) % 60)}`
-  );
+/// Returns the values of TZ for the browser's time zone: its name and, for a host that lacks that
+/// name, its present offset.
+export function zoneCandidates() {
+  const minutes = new Date().getTimezoneOffset();
+  const offset = `${Math.floor(Math.abs(minutes) / 60)}:${pad2(Math.abs(minutes) % 60)}`;
+  return `${zoneId}, UTC${minutes < 0 ? '-' : '+'}${offset}`;
 }
+const zoneId = Intl.DateTimeFormat().resolvedOptions().timeZone ?? '';
+
+/// The inverse of parseTime(). The microseconds keep vxs from including the rest of the second.
+export function formatTimestamp(ms) {
+  const us = Math.round(ms * 1000);
+  const digits = String(us % 1000).padStart(3, '0');
+  return new Date(Math.floor(us / 1000)).toISOString().replace('Z', `${digits}Z`);
+}
+/// Like parseTime(), but returns NaN for any revision that is not in the format of vxs's output.
+/// Only vxs interprets those.
+export const parseTimestamp = (revision) =>
+  /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z$/.test(revision) ? parseTime(revision) : NaN;
 
 const units = [
   [1, 10, (ms) => `${ms.toFixed(1)} ms`],

@@ -1,6 +1,7 @@
 // The parts of the change panel that describe a transaction, a race, a refusal or watches. `row` is
 // the result of `vxs show`.
 import { useQuery } from './client.js';
+import { Placeholder } from './limits.js';
 import { html, useLayoutEffect, useRef, useState } from './preact.js';
 import {
   collisionsOf,
@@ -13,16 +14,7 @@ import {
 } from './races.js';
 import { routeUrl, urlWith } from './route.js';
 import { formatMicroseconds, formatTime, parseTime } from './time.js';
-import {
-  capitalise,
-  classes,
-  Command,
-  Expired,
-  formatCount,
-  Permissions,
-  Placeholder,
-  useMessage,
-} from './widgets.js';
+import { capitalise, classes, Command, formatCount, Permissions } from './widgets.js';
 
 const maxListedWatches = 500;
 
@@ -244,35 +236,27 @@ const WatchedPath = ({ watch }) => html`
 /// Expands to the watches of the client `by`, or of all clients, at a revision.
 function RegisteredWatches({ at, by, children }) {
   const [isOpen, setOpen] = useState(false);
-  const { rows, expired, error, note, isComplete } = useQuery(
+  const query = useQuery(
     isOpen ? 'watches' : null,
     { at, by },
     { isImmutable: true, maxRows: maxListedWatches },
   );
-  const message = useMessage({ error, note });
+  const { rows } = query;
   return html`
     <details class="watches" onToggle=${(event) => setOpen(event.target.open)}>
       <summary>${children}</summary>
       ${by && html`<small>All watches of this client at #${at}:</small>`}
-      ${
-        rows.length === 0 &&
-        html`
-          <${Placeholder} error=${error} isComplete=${isComplete}
-            emptyText=${message || 'No watches.'} />
-        `
-      }
+      ${rows.length === 0 && html`<${Placeholder} query=${query} emptyText="No watches." />`}
       <ul class="paths">
         ${rows.map(
           (watch) => html`<li>${!by && `${watch.client} `}<${WatchedPath} watch=${watch} /></li>`,
         )}
       </ul>
-      <${Expired} ranges=${expired} />
-      ${rows.length > 0 && message && html`<p class="muted">${message}</p>`}
       ${
         rows.length === maxListedWatches &&
         html`
           <p class="muted">Truncated. This command lists all:</p>
-          <${Command} name="watches" options=${{ at }} />
+          <${Command} name="watches" options=${{ at, by }} />
         `
       }
     </details>

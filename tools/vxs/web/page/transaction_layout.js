@@ -6,7 +6,7 @@ import { formatTime, parseTime, ticks } from './time.js';
 
 const eventSpacing = 17;
 /// Leaves room for a symbol and a sequence number.
-const minBarLength = 56;
+const minBarLength = (seq) => Math.max(56, 20 + 7 * `#${seq}`.length);
 /// The order axis labels each pause of at least this many milliseconds.
 const minPause = 1000;
 export const pauseLength = 18;
@@ -50,7 +50,10 @@ function placeInOrder(marks) {
         starting.from = position;
       });
     advanceTo(endTime);
-    position = Math.max(position, mark.row.transaction ? mark.from + minBarLength : 0);
+    position = Math.max(
+      position,
+      mark.row.transaction ? mark.from + minBarLength(mark.row.seq) : 0,
+    );
     mark.to = position;
     mark.from ??= position;
   });

@@ -1,14 +1,16 @@
 // The Transactions view: a chart of the changes around the selected one, and a list of the failed
 // attempts, races and open transactions.
 import { OutcomeTag } from './changes.js';
-import { isExternalRepository, usePeriodicRefresh, useQuery } from './client.js';
+import { usePeriodicRefresh, useQuery } from './client.js';
 import { filterOf, Filters } from './filters.js';
+import { Placeholder } from './limits.js';
 import { html, useEffect, useLayoutEffect, useRef, useState } from './preact.js';
 import { chainOf, collisionsOf, isAttempt, isWatch, kindOf } from './races.js';
 import { navigate, urlWith } from './route.js';
+import { isExternalRepository } from './session.js';
 import { formatDateTime, formatMicroseconds, formatTime, parseTime } from './time.js';
 import { TransactionChart } from './transaction_chart.js';
-import { capitalise, classes, Expired, formatCount, Placeholder, useMessage } from './widgets.js';
+import { classes, formatCount } from './widgets.js';
 
 const pageSize = 400;
 
@@ -19,11 +21,12 @@ function Neighbourhood({ filter, route }) {
   const change = Number(route.fields.change) || undefined;
   useLayoutEffect(() => void (change && setSelected(change)), [change]);
   const [{ around, until, limit }, setWindow] = useState({ limit: pageSize });
-  const { rows, expired, error, isComplete, isStale } = useQuery(
+  const query = useQuery(
     'log',
     { ...filter, graph: 1, until: until ?? filter.until, limit },
     { keepsRows: true },
   );
+  const { rows, isComplete, isStale } = query;
   const seqs = rows.map((row) => row.seq).filter(Boolean);
   const hasOlder = rows.length >= limit;
   // Move before the selection reaches an end, so that it always has neighbours.
@@ -34,7 +37,7 @@ function Neighbourhood({ filter, route }) {
   if (seqs.length === 0 || !(isComplete || isStale)) {
     return html`
       <div class="transaction-chart">
-        <${Placeholder} error=${error} isComplete=${isComplete}
+        <${Placeholder} query=${query}
           emptyText="No changes match these filters in this time range." />
       </div>
     `;
@@ -48,12 +51,10 @@ function Neighbourhood({ filter, route }) {
     <button onClick=${() => setWindow({ around, until: end, limit: 2 * limit })}>${text}</button>
   `;
   return html`
-    ${error && html`<${Placeholder} error=${error} />`}
     ${rows
       .filter((row) => row.op === 'gap')
       .slice(0, 1)
       .map((row) => html`<p class="note warning">The chart is incomplete: ${row.subject}</p>`)}
-    <${Expired} ranges=${expired.filter((note) => note.message)} />
     <${TransactionChart}
       rows=${rows}
       selectedSeq=${selected}
@@ -109,15 +110,10 @@ function Race({ attempts, route }) {
 }
 
 /// The messages of vxs are shown verbatim, because they state what was not recorded.
-function QueryState({ query: { error, note, isComplete } }) {
-  const message = useMessage({ error, note });
-  return (
-    (message || !isComplete) &&
-    html`
-      <${Placeholder} error=${error} isComplete=${isComplete}
-        emptyText=${capitalise(message)} />
-    `
-  );
+function EmptyResults({ queries }) {
+  if (queries.some((query) => !query.isComplete)) return html`<${Placeholder} />`;
+  const empty = queries.filter((query) => query.error?.kind === 'absent');
+  return empty.map((query) => html`<${Placeholder} query=${query} />`);
 }
 
 function Races({ filter, route }) {
@@ -142,8 +138,7 @@ function Races({ filter, route }) {
         hasMore &&
         html`<button class="more" onClick=${() => setLimit(3 * limit)}>Load more</button>`
       }
-      ${queries.map((query) => html`<${QueryState} query=${query} />`)}
-      <${Expired} ranges=${queries.flatMap((query) => query.expired)} />
+      <${EmptyResults} queries=${queries} />
       ${
         !since &&
         !isExternalRepository() &&
@@ -158,11 +153,15 @@ const maxOpenTransactions = 50;
 /// The daemon's open transactions, oldest first. The history has them only once they have ended,
 /// and the daemon can select them only by client.
 function OpenTransactions({ by }) {
-  const { rows, error } = useQuery('top', {
-    grouping: 'transactions',
-    by,
-    limit: maxOpenTransactions,
-  });
+  const { rows, error } = useQuery(
+    'top',
+    {
+      grouping: 'transactions',
+      by,
+      limit: maxOpenTransactions,
+    },
+    { isLookup: true },
+  );
   usePeriodicRefresh(true);
   if (error) return html`<p class="note">Open transactions are unknown: ${error.message}</p>`;
   if (rows.length === 0) return null;

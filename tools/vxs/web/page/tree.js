@@ -1,30 +1,24 @@
 // The Tree view: browses the Xenstore tree at any revision, and highlights the nodes that differ
-// from another revision. A node's panel lists its changes.
-import { ChangeList, listedChanges, Steppers, useNewestChange } from './changes.js';
-import { isExternalRepository, isReport, useQuery } from './client.js';
+// from another revision.
+import { revisionBefore, Steppers, useNewestChange } from './changes.js';
+import { useQuery } from './client.js';
+import { Placeholder } from './limits.js';
+import { NodePanel, StaleTag } from './node_panel.js';
 import { html, useEffect, useMemo, useRef, useState } from './preact.js';
+import { describeRevision } from './range.js';
 import { navigate, routeUrl, urlWith, useDraftFields } from './route.js';
 import { formatDateTime, parseTime } from './time.js';
-import {
-  classes,
-  collator,
-  Command,
-  Expired,
-  formatCount,
-  Panel,
-  Permissions,
-  Placeholder,
-  useMessage,
-  Value,
-} from './widgets.js';
+import { classes, collator, Command, formatCount, MoreButton, Value } from './widgets.js';
 import { domainsPath, parseDevicePath } from './xen.js';
 
-const maxHighlights = 2000;
+const pageSize = 200;
+const noRows = [];
 /// Changed nodes are revealed only if that opens at most this many directories. Each is a query.
 const maxRevealed = 16;
 
 /// Returns the last component of a path.
 const baseName = (path) => path.slice(path.lastIndexOf('/') + 1) || '/';
+const parentOf = (path) => path.slice(0, path.lastIndexOf('/')) || '/';
 /// Returns the ancestors of a path: "/" and "/local" for "/local/domain".
 function ancestorsOf(path) {
   const names = path.split('/').filter(Boolean).slice(0, -1);
@@ -36,30 +30,23 @@ function ancestorsOf(path) {
 const reveal = (element) =>
   requestAnimationFrame(() => element?.scrollIntoView({ block: 'nearest' }));
 
-const StaleTag = ({ node }) =>
-  node.may_be_stale &&
-  html`
-    <span class="tag"
-      title="A guest was over its history quota, so its latest changes are missing.">
-      may be stale
-    </span>
-  `;
-
 /// One node and, if it is open, its children. `tree` is the state that Tree() shares with all
 /// nodes.
 function Node({ row, depth, vmName, tree }) {
-  const { path, value, child_count: childCount = 0 } = row;
+  const { path, value, child_count: childCount = tree.removed.get(path)?.length ?? 0 } = row;
+  // A directory may also have lost all its children.
+  const canOpen = childCount > 0 || tree.removed.has(path);
   const isOpen = tree.isOpen(path);
   const change = tree.changes.get(path);
   const { disk, key } = parseDevicePath(path);
-  const hasOldValue = change && ![null, value].includes(change.old_value);
+  const oldValue = change?.old_value ?? value;
   return html`
     <li>
       <div
         class=${classes('node', path === tree.selected && 'open', change && `changed ${change.op}`)}
         style=${{ paddingLeft: `${depth * 16}px` }} ref=${path === tree.revealed ? reveal : null}>
         ${
-          childCount > 0
+          canOpen
             ? html`
                 <button class="twisty" aria-expanded=${isOpen}
                   aria-label=${`Children of ${baseName(path)}`} onClick=${() => tree.toggle(path)}>
@@ -73,10 +60,12 @@ function Node({ row, depth, vmName, tree }) {
           ${disk && key === '' && html`<span class="tag">${disk}</span>`}
           ${vmName && html`<span class="tag">${vmName}</span>`}
           ${
-            hasOldValue &&
-            html`<span class="old"><${Value} path=${path} value=${change.old_value} /> →</span>`
+            oldValue !== value &&
+            html`
+              <span class="old"><${Value} path=${path} value=${oldValue} other=${value} /> →</span>
+            `
           }
-          ${value !== '' && html`<${Value} path=${path} value=${value} />`}
+          ${value !== '' && html`<${Value} path=${path} value=${value} other=${oldValue} />`}
           <${StaleTag} node=${row} />
           ${
             childCount > 0 &&
@@ -104,116 +93,88 @@ function Node({ row, depth, vmName, tree }) {
       </div>
       ${
         isOpen &&
-        childCount > 0 &&
-        html`<ul><${Children} path=${path} depth=${depth + 1} tree=${tree} /></ul>`
+        canOpen &&
+        html`
+          <ul>
+            <${Children} path=${path} depth=${depth + 1} tree=${tree}
+              hasNodes=${row.child_count > 0} />
+          </ul>
+        `
       }
     </li>
   `;
 }
 
-function Children({ path, depth, tree }) {
+/// `hasNodes` is false if the directory has only removed children.
+function Children({ path, depth, tree, hasNodes = true }) {
   const hasVms = path === domainsPath;
-  const { rows, error, isComplete, isStale } = useQuery(
-    'ls',
+  const query = useQuery(
+    hasNodes ? 'ls' : null,
     { at: tree.at || 'now', path, depth: hasVms ? 2 : 1 },
     { isImmutable: tree.isFixed, keepsRows: true },
   );
-  const message = useMessage({ error });
-  const values = new Map(rows.map((row) => [row.path, row.value]));
-  const removed = [...tree.changes.values()].filter(
-    (change) => change.op === 'rm' && !values.has(change.path),
-  );
-  const prefix = path === '/' ? path : `${path}/`;
-  const children = [
-    ...rows,
-    ...removed.map((change) => ({ path: change.path, value: change.old_value })),
-  ]
-    .filter((row) => !row.path.startsWith('/') || row.path === prefix + baseName(row.path))
-    .sort((a, b) => collator.compare(a.path, b.path));
   // Do not show partial results: rows that arrive later could push the selected node out of view.
-  if (children.length === 0 || !(isComplete || isStale)) {
+  const isReady = query.isComplete || query.isStale || !hasNodes;
+  const removed = tree.removed.get(path);
+  const [children, values] = useMemo(() => {
+    const rows = isReady ? query.rows : [];
+    const byPath = new Map(rows.map((row) => [row.path, row.value]));
+    const all = [
+      ...rows.filter((row) => !row.path.startsWith('/') || parentOf(row.path) === path),
+      ...(removed ?? []).filter((row) => !byPath.has(row.path)),
+    ];
+    return [all.sort((a, b) => collator.compare(a.path, b.path)), byPath];
+  }, [query.rows, removed, isReady]);
+  const [count, setCount] = useState(pageSize);
+  const indent = { paddingLeft: `${depth * 16}px` };
+  if (children.length === 0 || !isReady || query.error) {
     return html`
-      <li class="empty" style=${{ paddingLeft: `${depth * 16}px` }}>
-        <${Placeholder} error=${error} isComplete=${isComplete}
-          emptyText=${message || 'No child nodes.'} />
+      <li class="empty" style=${indent}>
+        <${Placeholder} query=${query} emptyText=${query.error ? null : 'No child nodes.'} />
       </li>
     `;
   }
-  return children.map(
-    (row) => html`
-      <${Node} key=${row.path} row=${row} depth=${depth} tree=${tree}
-        vmName=${hasVms && values.get(`${row.path}/name`)} />
-    `,
-  );
+  const leadsToRevealed = (row) => `${tree.revealed}/`.startsWith(`${row.path}/`);
+  const shown = children.filter((row, i) => i < count || leadsToRevealed(row));
+  const hiddenChanges = children
+    .slice(count)
+    .filter((row) => tree.changes.has(row.path) || tree.changedDirectories.has(row.path));
+  return html`
+    ${shown.map(
+      (row) => html`
+        <${Node} key=${row.path} row=${row} depth=${depth} tree=${tree}
+          vmName=${hasVms && values.get(`${row.path}/name`)} />
+      `,
+    )}
+    ${
+      children.length > count &&
+      html`
+        <li style=${indent}>
+          <${MoreButton} shown=${count} total=${children.length} step=${Math.max(pageSize, count)}
+            setCount=${setCount} />
+          ${
+            hiddenChanges.length > 0 &&
+            html`<small class="what">${formatCount(hiddenChanges.length, 'node')} changed</small>`
+          }
+        </li>
+      `
+    }
+  `;
 }
 
-function NodePanel({ path, tree: { at, isFixed }, route }) {
-  const options = { isImmutable: isFixed, keepsRows: true };
-  const {
-    rows: [node],
-    error,
-    isComplete,
-  } = useQuery('read', { at: at || 'now', path }, options);
-  const changes = useQuery('log', { path, until: at, limit: 20 }, options);
-  const last = changes.rows.find((row) => !row.refusal);
-  const close = urlWith({ path: '' });
-  if (error?.status === 400)
-    return html`<${Panel} title=${path} close=${close}><${Placeholder} error=${error} /><//>`;
-  return html`
-    <${Panel} title=${path} close=${close}>
-      ${
-        node
-          ? html`
-              <dl>
-                <dt>Value</dt>
-                <dd>
-                  <${Value} path=${node.path} value=${node.value} />
-                  <${StaleTag} node=${node} />
-                </dd>
-                <dt>Permissions</dt>
-                <dd><${Permissions} text=${node.permissions} /></dd>
-              </dl>
-            `
-          : html`
-              <${Placeholder}
-                error=${error}
-                isComplete=${isComplete}
-                emptyText=${
-                  at ? 'This node does not exist at this revision.' : 'This node does not exist.'
-                }
-              />
-            `
-      }
-      <p class="links">
-        ${
-          last?.seq > 1 &&
-          html`<a href=${routeUrl('tree', { path, at: last.seq - 1 })}>‹ Before the last change</a>`
-        }
-        ${at && html`<a href=${routeUrl('tree', { path, until: '' })}>Current version</a>`}
-      </p>
-      ${
-        at &&
-        node &&
-        last?.seq &&
-        !isReport() &&
-        html`
-          <p class="muted">To preview restoring this subtree, run on the host:</p>
-          <${Command} name="restore" options=${{ at: last.seq }} operands=${[node.path]}
-            prefix=${isExternalRepository() ? 'vxs' : null} />
-        `
-      }
-      <h3>Changes to this subtree</h3>
-      <${ChangeList} rows=${changes.rows} route=${route} />
-      <${Expired} ranges=${changes.expired} />
-      ${
-        changes.rows.length === 0 &&
-        html`
-          <${Placeholder} error=${changes.error} isComplete=${changes.isComplete}
-            emptyText="No changes in the history." />
-        `
-      }
-    <//>
-  `;
+/// Indexes the rows of `vxs diff`. `removed` maps a directory to its removed children.
+function indexChanges(rows) {
+  const changedDirectories = new Set();
+  const removed = new Map();
+  for (const { path, op, old_value: value } of rows) {
+    const parent = parentOf(path);
+    if (!changedDirectories.has(parent))
+      for (const ancestor of ancestorsOf(path)) changedDirectories.add(ancestor);
+    if (op !== 'rm') continue;
+    if (!removed.has(parent)) removed.set(parent, []);
+    removed.get(parent).push({ path, value });
+  }
+  return { changes: new Map(rows.map((row) => [row.path, row])), changedDirectories, removed };
 }
 
 /// Moves through the sequence numbers of the time range. `seq` is the current position. Each
@@ -223,7 +184,7 @@ function Slider({ route, seq }) {
   const [bounds] = useQuery(
     'top',
     { grouping: 'time', since, until, intervals: 1 },
-    { keepsRows: true },
+    { keepsRows: true, isLookup: true },
   ).rows;
   const [draft, setDraft] = useDraftFields(route, 120);
   const origin = useRef();
@@ -242,22 +203,18 @@ function Slider({ route, seq }) {
 export function Tree({ route }) {
   const { path = '', since, until, at = until ?? '' } = route.fields;
   const isFixed = /^\d+$/.test(at); // A time may be in the future, or an age.
-  const { change: commit, expired } = useNewestChange(
-    true,
-    { until: at },
-    { isImmutable: isFixed, keepsRows: true },
-  );
+  const commit = useNewestChange(true, { until: at }, { isImmutable: isFixed, keepsRows: true });
   const seq = isFixed ? Number(at) : commit?.seq;
-  const from = route.fields.from ?? since ?? (commit?.seq > 1 ? commit.seq - 1 : null);
-  const diff = useQuery(
-    from === null ? null : 'diff',
-    { from, to: at || 'now' },
-    { maxRows: maxHighlights, keepsRows: true },
-  );
-  const changes = useMemo(() => new Map(diff.rows.map((row) => [row.path, row])), [diff.rows]);
-  const changedDirectories = useMemo(
-    () => new Set(diff.rows.flatMap((row) => ancestorsOf(row.path))),
-    [diff.rows],
+  const hasPrevious = commit?.seq > 1 && commit.op !== 'snapshot';
+  // A squashed commit has no tree for its earlier records.
+  const previous =
+    hasPrevious && (commit.squashed ? commit.squashed.first_seq - 1 : revisionBefore(commit));
+  const from = route.fields.from ?? since ?? previous;
+  const diff = useQuery(from ? 'diff' : null, { from, to: at || 'now' }, { keepsRows: true });
+  const differences = diff.isComplete || diff.isStale ? diff.rows : noRows;
+  const { changes, changedDirectories, removed } = useMemo(
+    () => indexChanges(differences),
+    [differences],
   );
   const initiallyOpen = path || at ? [] : [...ancestorsOf(domainsPath), domainsPath];
   // Whether the user opened or closed a directory.
@@ -276,9 +233,10 @@ export function Tree({ route }) {
     at,
     isFixed,
     selected: path,
-    revealed: path || (at && diff.rows[0]?.path),
+    revealed: path || (at && differences[0]?.path),
     changes,
     changedDirectories,
+    removed,
     isOpen,
     toggle,
   };
@@ -301,6 +259,7 @@ export function Tree({ route }) {
           <${Steppers} seq=${commit?.seq} isNewest=${!at}
             urlFor=${(other) => routeUrl('tree', { path, at: other })} />
           ${at && html`<a href=${routeUrl('tree', { path, until: '' })}>Now</a>`}
+          <${Command} name="ls" options=${{ at, 'full-paths': true }} />
         </form>
         <p class="position">
           ${
@@ -311,7 +270,7 @@ export function Tree({ route }) {
               </a>
               <time>${formatDateTime(parseTime(commit.time))}</time>${' '}
               <span class="description">
-                ${commit.author} ${commit.vm_label} ${commit.description}
+                ${[commit.author, commit.vm_label, commit.description].filter(Boolean).join(' ')}
               </span>
             `
           }
@@ -319,17 +278,15 @@ export function Tree({ route }) {
             changes.size > 0 &&
             html`
               <a class="differences" href=${routeUrl('compare', { from, to: at || 'now' })}>
-                ${changes.size === maxHighlights && 'at least '}
-                ${formatCount(listedChanges(diff.rows).length, 'difference')} from${' '}
-                ${/^\d+$/.test(from) ? `#${from}` : 'the start of the range'}
+                ${formatCount(changes.size, 'difference')} from${' '}
+                ${from === since ? 'the start of the range' : describeRevision(String(from))}
               </a>
             `
           }
         </p>
       </div>
-      <${Expired} ranges=${expired.filter((row) => row.candidate_seqs)} />
       <ul><${Children} path="/" depth=${0} tree=${tree} /></ul>
     </div>
-    ${path && html`<${NodePanel} key=${path} path=${path} tree=${tree} route=${route} />`}
+    ${path && html`<${NodePanel} key=${path} tree=${tree} seq=${seq} route=${route} />`}
   `;
 }

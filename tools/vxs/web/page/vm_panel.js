@@ -1,14 +1,24 @@
 // The panel for one VM. It shows `vxs why`: the verdict, the evidence and the next step, then a
 // waterfall for each operation, the devices and the recent changes.
-import { ChangeList, groupRepeats, NodeChanges } from './changes.js';
-import { memberName, useQuery } from './client.js';
-import { html, useState } from './preact.js';
+import { ChangeList, groupRepeats } from './changes.js';
+import { useQuery } from './client.js';
+import { Placeholder } from './limits.js';
+import { NodeChanges } from './node_changes.js';
+import { html, useEffect, useRef, useState } from './preact.js';
 import { rangeFields } from './range.js';
 import { routeUrl, urlWith } from './route.js';
-import { formatDateTime, formatDuration, formatTime, parseTime, zoneName } from './time.js';
+import { memberName } from './session.js';
+import {
+  formatDateTime,
+  formatDuration,
+  formatTime,
+  formatTimestamp,
+  parseTime,
+  zoneName,
+} from './time.js';
 import { displayedVerdict, instanceKey, VerdictIcon, vmLabel } from './vms.js';
 import { Waterfall } from './waterfall.js';
-import { Command, Panel, Placeholder } from './widgets.js';
+import { Command, Panel } from './widgets.js';
 import { domainPath } from './xen.js';
 
 /// The evidence of a finding, or the steps of a device.
@@ -76,8 +86,10 @@ function Lifetime({ instance }) {
 
 function Device({ device, isOpen }) {
   const { connect_duration_us: connectDuration, backend_domid: backend, outcome } = device;
+  const element = useRef();
+  useEffect(() => void (isOpen && element.current.scrollIntoView({ block: 'nearest' })), [isOpen]);
   return html`
-    <details class="device" open=${isOpen}>
+    <details class="device" open=${isOpen} ref=${element}>
       <summary>
         <b>${device.name}</b>${' '}
         <span class=${outcome}>
@@ -98,7 +110,7 @@ function Device({ device, isOpen }) {
 /// Compares a failed start with that of `peer`. The query runs only when the user expands it.
 function Comparison({ peer, vm }) {
   const [isOpen, setOpen] = useState(false);
-  const { rows, error, isComplete } = useQuery(
+  const query = useQuery(
     isOpen ? 'diff' : null,
     { starts: 1, from: instanceKey(peer), to: vm },
     { isImmutable: true },
@@ -107,10 +119,10 @@ function Comparison({ peer, vm }) {
     <details onToggle=${(event) => setOpen(event.target.open)}>
       <summary>Compare with the successful start of ${vmLabel(peer)}</summary>
       ${
-        rows.length === 0 &&
-        html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No differences." />`
+        query.rows.length === 0 &&
+        html`<${Placeholder} query=${query} emptyText="No differences." />`
       }
-      <${NodeChanges} changes=${rows} />
+      <${NodeChanges} changes=${query.rows} isOrdered />
     </details>
   `;
 }
@@ -132,26 +144,37 @@ function findHealthyPeer(instances, instance) {
     .sort((a, b) => distance(a) - distance(b))[0];
 }
 
+const maxRecentChanges = 15;
+const maxListedOrphans = 100;
+
 function RecentChanges({ instance, vm, route }) {
   // Hide the toolstack's clean-up after a crash.
   const crash = instance.shutdown_reason === 'crash' && instance.shutdown_time;
-  const { rows } = useQuery('log', { vm, until: route.fields.at ?? crash, limit: 15 });
+  const { rows } = useQuery('log', {
+    vm,
+    until: route.fields.at ?? crash,
+    limit: maxRecentChanges,
+  });
   const [start, end] = [instance.start_time, instance.end_time ?? instance.as_of_time].map(
     parseTime,
   );
+  const groups = groupRepeats(rows, { isVmLog: true, hasOlder: rows.length === maxRecentChanges });
   const margin = Math.max((end - start) / 10, 100);
   return html`
     ${rows.length > 0 && html`<h3>${crash ? 'Changes up to the crash' : 'Recent changes'}</h3>`}
-    <${ChangeList} groups=${groupRepeats(rows, true)} route=${route} />
+    <${ChangeList} groups=${groups} route=${route} />
     <p class="links">
       <a href=${routeUrl('log', { vm, since: '', until: '' })}>All changes</a>
       <a
         href=${routeUrl('tree', {
           path: domainPath(instance.domid),
-          at: instance.end_time && new Date(end - 1).toISOString(),
+          at: instance.end_time && formatTimestamp(end - 1),
         })}
       >
         Browse nodes
+      </a>
+      <a href=${routeUrl('compare', { starts: 1, to: instanceKey(instance) })}>
+        Compare this start with another
       </a>
       ${
         end >= start &&
@@ -167,7 +190,8 @@ function RecentChanges({ instance, vm, route }) {
 
 /// The VM's migrations, with a link to its diagnosis on each host.
 function Itinerary({ uuid }) {
-  const { rows } = useQuery('pool-why', { vm: uuid });
+  // The itinerary has its own notes.
+  const { rows } = useQuery('pool-why', { vm: uuid }, { isLookup: true });
   const { events = [], notes } = rows.find((row) => row.events) ?? {};
   if (events.every(({ kind, host }) => host === events[0].host && kind !== 'departure'))
     return null;
@@ -227,8 +251,7 @@ function Diagnosis({ instance, listed, vm, instances, route }) {
     ${memberName() && instance.uuid && html`<${Itinerary} uuid=${instance.uuid} />`}
     ${operations.map(
       (operation, i) => html`
-        <${Waterfall} key=${i} operation=${operation} findings=${findings}
-          isOpen=${isRelevant(operation, i)} />
+        <${Waterfall} key=${i} operation=${operation} isOpen=${isRelevant(operation, i)} />
       `,
     )}
     ${
@@ -263,9 +286,13 @@ function Diagnosis({ instance, listed, vm, instances, route }) {
           <summary>Orphaned nodes (${orphans.length})</summary>
           <ul class="paths">
             ${orphans
-              .slice(0, 100)
+              .slice(0, maxListedOrphans)
               .map((path) => html`<li><a href=${routeUrl('tree', { path })}>${path}</a></li>`)}
           </ul>
+          ${
+            orphans.length > maxListedOrphans &&
+            html`<p class="muted">Only the first ${maxListedOrphans} are listed.</p>`
+          }
         </details>
       `
     }
@@ -274,15 +301,8 @@ function Diagnosis({ instance, listed, vm, instances, route }) {
 }
 
 /// `query` is the result of `vxs why` for the VM in the URL. `instances` are the loaded VMs.
-export function VmPanel({
-  query: {
-    rows: [instance],
-    error,
-    isComplete,
-  },
-  instances,
-  route,
-}) {
+export function VmPanel({ query, instances, route }) {
+  const [instance] = query.rows;
   const { vm, at } = route.fields;
   const listed = instance && instances.find((item) => instanceKey(item) === instanceKey(instance));
   return html`
@@ -295,10 +315,7 @@ export function VmPanel({
               <${Diagnosis} instance=${instance} listed=${listed} vm=${vm} instances=${instances}
                 route=${route} />
             `
-          : html`
-              <${Placeholder} error=${error} isComplete=${isComplete}
-                emptyText=${error?.message ?? 'This VM is not in the history.'} />
-            `
+          : html`<${Placeholder} query=${query} />`
       }
     <//>
   `;

@@ -103,20 +103,13 @@ function Span({ span, offset, length, message }) {
   `;
 }
 
-/// `findings` supply the messages that are written on the bars of failed and waiting spans.
-export function Waterfall({ operation, findings, isOpen }) {
+export function Waterfall({ operation, isOpen }) {
   const { spans } = operation;
   const start = parseTime(operation.start_time);
   const offsetOf = (span) => parseTime(span.start_time) - start;
   const length = axisLength(spans, offsetOf);
-  const messageFor = (span) => {
-    if (span.state !== 'failed' && span.state !== 'waiting') return null;
-    const finding = findings.find(
-      (item) =>
-        item.device === span.device && (item.verdict === 'failed') === (span.state === 'failed'),
-    );
-    return finding?.message ?? (span.state === 'failed' ? 'failed' : 'still waiting');
-  };
+  const messageFor = ({ message, state }) =>
+    message ?? { failed: 'failed', waiting: 'still waiting' }[state];
   const axis = length > 0 ? offsetTicks(length) : [];
   const at = (tick) => ({ left: `${(100 * tick.at) / length}%` });
   return html`

@@ -1,19 +1,12 @@
 // Small components that several views share.
-import { escapeInvisible } from './client.js';
+import { timeZone } from './api.js';
+import { escapeInvisible, escapeNonAscii } from './escape.js';
+import { usePanelFocus } from './keyboard.js';
 import { createContext, html, useContext, useEffect, useRef, useState } from './preact.js';
-import { formatDateTime, parseTime } from './time.js';
 import { explainPermissions, explainValue, isErrorValue } from './xen.js';
 
 /// The latest object from `vxs status`, or null until it has been loaded.
 export const StatusContext = createContext(null);
-/// The note on the history as a whole, which vxs repeats at the start of every message.
-export const NoteContext = createContext(null);
-
-/// Returns the note or error of a query, without the part that the top of the page shows.
-export function useMessage({ error, note }) {
-  const general = useContext(NoteContext) ?? '';
-  return (error?.message ?? note ?? '').replace(general, '').replace(/^\\n/, '');
-}
 
 export const formatCount = (count, noun, plural = `${noun}s`) =>
   `${count.toLocaleString('en')} ${count === 1 ? noun : plural}`;
@@ -33,8 +26,9 @@ export const Problem = ({ severity, message, advice }) => html`
 
 /// A panel next to the main view. On narrow screens it covers the view.
 export function Panel({ title, close, kind, tools, children }) {
+  const element = usePanelFocus();
   return html`
-    <aside class=${kind} aria-label=${title}>
+    <aside class=${kind} aria-label=${title} tabindex="-1" ref=${element}>
       <header>
         <h2>${title}</h2>
         ${tools}
@@ -45,32 +39,14 @@ export function Panel({ title, close, kind, tools, children }) {
   `;
 }
 
-/// Shown instead of an empty result: the error, a loading message or `emptyText`.
-export function Placeholder({ error, isComplete, emptyText }) {
-  const reason = useMessage({ error });
-  if (error && error.status !== 404) return html`<p class="placeholder error">${reason}</p>`;
-  if (!isComplete && !error) return html`<p class="placeholder">Loading…</p>`;
-  // vxs explains why it found nothing, for example because the history has expired.
-  const isNew = reason !== '' && reason.toLowerCase() !== emptyText?.toLowerCase();
-  return html`<p class="placeholder">${emptyText}${isNew && html`<small>${reason}</small>`}</p>`;
-}
-
-/// Reports the expired or unrecorded history that limits a result. `ranges` is `expired` from
-/// useQuery().
-export function Expired({ ranges }) {
-  const format = (time) => formatDateTime(parseTime(time), false);
-  const describe = (range) => {
-    const { start_time: start, end_time: end, message, reason, is_gap: isGap } = range;
-    if (message) return `Note: ${message}`;
-    const period = start ? `from ${format(start)} to ${format(end)}` : `older than ${format(end)}`;
-    if (isGap) return `Changes ${period} may be missing (${reason}).`;
-    const loss = range.schema.startsWith('expired/') ? 'has expired' : 'is missing';
-    return `History ${period} ${loss} (${reason}).`;
-  };
-  return [...new Set(ranges.map(describe))].map(
-    (text) => html`<p class="note expired">${text}</p>`,
-  );
-}
+/// Extends a list of which only the first `shown` items are rendered.
+export const MoreButton = ({ shown, total, step, setCount }) =>
+  total > shown &&
+  html`
+    <button class="more" onClick=${() => setCount(shown + step)}>
+      Show more (${(total - shown).toLocaleString('en')} not shown)
+    </button>
+  `;
 
 /// A button that opens a drop-down. Navigation, Esc and a click elsewhere close it.
 export function Menu({ id, label, children }) {
@@ -95,13 +71,31 @@ export function Menu({ id, label, children }) {
   `;
 }
 
-/// A node's value, followed by its meaning if it is a code: 4 (Connected).
-export function Value({ path, value }) {
+/// Marks the spaces that are easy to miss: those at either end, and several in a row.
+const markSpaces = (text) =>
+  text
+    .split(/(^ +| +$| {2,})/)
+    .map((part, i) => (i % 2 ? html`<span class="spaces">${part}</span>` : part));
+
+/// An accent may be a character of its own, and a letter of another script may look like ASCII.
+function mayLookEqual(value, other) {
+  const [a, b] = [value, other].map((text) => [...text.normalize('NFKC')]);
+  const isAscii = (character) => character < '\x80';
+  return a.length === b.length && a.every((c, i) => c === b[i] || isAscii(c) !== isAscii(b[i]));
+}
+
+/// A node's value, followed by its meaning if it is a code: 4 (Connected). `other` is a value that
+/// is shown beside it, from which it must look different.
+export function Value({ path, value, other }) {
   if (value === '') return html`<i class="muted">empty</i>`;
   const meaning = explainValue(path, value);
+  const escaped = escapeNonAscii(value);
+  const isConfusable = other && mayLookEqual(value, other);
   return html`
-    <q class=${classes(isErrorValue(path, value) && 'error')}>
-      ${value}${meaning && html` <span class="meaning">(${meaning})</span>`}
+    <q class=${classes(isErrorValue(path, value) && 'error')}
+      title=${escaped === value ? null : escaped}>
+      ${markSpaces(isConfusable ? escaped : value)}
+      ${meaning && html` <span class="meaning">(${meaning})</span>`}
     </q>
   `;
 }
@@ -118,7 +112,8 @@ const shellQuote = (text) =>
 
 /// Shows the vxs command that prints the same data, with a button that copies it. Options with an
 /// empty value and empty operands are omitted, and an array repeats an option.
-/// `prefix` replaces the program and options that select the displayed history.
+/// TZ makes the host read and print times as the page does. `prefix` replaces the program and
+/// options that select the displayed history.
 export function Command({ name, options = {}, operands = [], prefix }) {
   const status = useContext(StatusContext);
   const [copiedText, setCopiedText] = useState('');
@@ -134,10 +129,14 @@ export function Command({ name, options = {}, operands = [], prefix }) {
     ...(present.some((operand) => operand.startsWith('-')) ? ['--'] : []),
     ...present,
   ].map((word) => shellQuote(escapeInvisible(word)));
-  const text = [start, ...words].join(' ');
+  const zone = timeZone() && `TZ=${shellQuote(timeZone())}`;
+  const text = [zone, start, ...words].filter(Boolean).join(' ');
   return html`
     <span class="command">
-      <code title=${text}><span class="prefix">${start}</span> ${words.join(' ')}</code>
+      <code title=${text}>
+        ${zone && html`<span class="prefix zone">${zone}</span>${' '}`}
+        <span class="prefix">${start}</span> ${words.join(' ')}
+      </code>
       <button type="button" aria-label="Copy as vxs command" title="Copy as vxs command"
         onClick=${() => navigator.clipboard.writeText(text).then(() => setCopiedText(text))}>
         ${copiedText === text ? 'Copied' : 'Copy'}

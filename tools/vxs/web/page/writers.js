@@ -1,12 +1,17 @@
 // The Writers view: the most active commands, processes and VMs, or the most frequently written
 // paths. With a running daemon, it also shows the clients that send the most requests.
-import { isExternalRepository, usePeriodicRefresh, useQuery } from './client.js';
+import { usePeriodicRefresh, useQuery } from './client.js';
+import { Placeholder } from './limits.js';
 import { html } from './preact.js';
 import { routeUrl, urlWith } from './route.js';
+import { isExternalRepository } from './session.js';
 import { isNoisyGuest } from './vms.js';
-import { classes, Command, Expired, Placeholder } from './widgets.js';
+import { classes, Command } from './widgets.js';
 
 const groupings = { commands: 'By command', clients: 'By process', paths: 'By path' };
+
+const maxRows = 100;
+const maxClients = 5;
 
 const selectClient = ({ domid, client }) => (domid > 0 ? { vm: `dom${domid}` } : { by: client });
 
@@ -15,7 +20,7 @@ const Requests = ({ clients }) => html`
   <table class="requests">
     <thead>
       <tr>
-        <th>Client of the daemon</th>
+        <th>${clients.length === maxClients ? 'Busiest clients' : 'Client'} of the daemon</th>
         <th class="number">Requests/s</th>
         <th class="number top">Since start</th>
         <th class="number top">Failed</th>
@@ -55,15 +60,12 @@ export function Writers({ route }) {
   const grouping = Object.hasOwn(groupings, route.fields.grouping)
     ? route.fields.grouping
     : 'commands';
-  const { rows, expired, error, isComplete } = useQuery('top', {
-    grouping,
-    since,
-    until,
-    limit: 100,
-  });
+  const options = { since, until, limit: maxRows };
+  const query = useQuery('top', { grouping, ...options });
+  const { rows } = query;
   const { rows: clients } = useQuery(isExternalRepository() ? null : 'top', {
     grouping: 'requests',
-    limit: 5,
+    limit: maxClients,
   });
   usePeriodicRefresh(clients.length > 0);
   const maxCount = Math.max(1, ...rows.map((row) => row.change_count));
@@ -86,13 +88,12 @@ export function Writers({ route }) {
           ${!since && html`<span>Counts the last 10,000 commits</span>`}
           <span><b class="noisy">▲</b> a guest that writes often and fast</span>
         </span>
-        <${Command} name="top" options=${{ since, until }} operands=${[grouping]} />
+        <${Command} name="top" options=${options} operands=${[grouping]} />
       </div>
       ${
         rows.length === 0 &&
         html`
-          <${Placeholder} error=${error} isComplete=${isComplete}
-            emptyText="No changes in this time range." />
+          <${Placeholder} query=${query} emptyText="No changes in this time range." />
         `
       }
       ${
@@ -146,7 +147,10 @@ export function Writers({ route }) {
           </table>
         `
       }
-      <${Expired} ranges=${expired} />
+      ${
+        rows.length === maxRows &&
+        html`<p class="placeholder">Only the top ${maxRows} are listed.</p>`
+      }
     </div>
   `;
 }
