@@ -175,7 +175,7 @@ test('Compare, Tree and Log handle a directory of 5,000 children', async () => {
   for (let first = 0; first < 5000; first += 1000)
     await inTransaction(1000, (i) => client.write(`/large/${first + i}`, 'x'));
   await load('log');
-  await see('.change', /1,?000 nodes under \/large$/);
+  await see('.change', 'update 1000 nodes');
   await load(`compare?from=${before}`);
   await see('.totals', '5,001 differences');
   assert.equal(await page.locator('.nodes [data-row]').count(), 500);

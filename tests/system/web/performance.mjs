@@ -168,7 +168,7 @@ test('each query costs at most ten times as much as Git', async () => {
       assert.ok(
         name === 'other hosts' ||
           error === undefined ||
-          (['overwrites', 'recent races'].includes(name) && error.startsWith('no ')),
+          (['overwrites', 'recent races', 'existing VMs'].includes(name) && error.startsWith('no ')),
         `${name}: ${error}`,
       );
       results.push(result);
@@ -359,8 +359,8 @@ test('a phone shows each outage and its end within ten seconds, above an open pa
     for (const target of [pid, server.pid]) process.kill(target, 'SIGCONT');
   }
   await expectState('stopped daemon', '.state.critical', () => daemon.stop());
-  await page.locator('.limit.warning', { hasText: 'no daemon is recording' }).waitFor();
+  await page.locator('#limits .warning', { hasText: 'no daemon is recording' }).waitFor();
   await expectState('started daemon', '.state.live', async () => (daemon = await startDaemon(dir)));
-  await page.locator('.limit.warning').waitFor({ state: 'detached' });
+  await page.locator('#limits .warning').waitFor({ state: 'detached' });
   await page.context().close();
 });

@@ -475,6 +475,7 @@ test('a phone shows cards with the whole cause', async () => {
 
 test('keyboard shortcuts control views, rows, the panel, search and help', () =>
   onPage('', async () => {
+    await page.reload(); // Forget the VM of the previous test.
     await waitForText('.lane.vm', 'crash1');
     await page.keyboard.press('j');
     await page.keyboard.press('Enter');

@@ -91,6 +91,37 @@ class SavedHistoryTest(unittest.TestCase):
                          r"#7 did not change this node, but created its parent /vm\.\n.*ENOENT")
         self.assertNotIn("did not change this node", self.vxs("show 184").stdout)
 
+    def test_the_filters_of_vms_select_from_the_whole_list(self):
+        import_recording("vxenstored/sample.fast-export.xz", self.directory / "sample.git")
+
+        def vms(options):
+            return json_lines(self.vxs(f"--json --utc vms {options}", "sample.git"))
+
+        everything = vms("")
+        middle = everything[len(everything) // 2]["start_time"]
+        for options, matches in (("--failed", lambda vm: vm["verdict"] == "failed"),
+                                 ("--existing", lambda vm: vm["exists"]),
+                                 (f"--until {middle}", lambda vm: vm["start_time"] <= middle),
+                                 ("--until 100", lambda vm: vm["domid"] <= 2)):
+            with self.subTest(options):
+                expected = list(filter(matches, everything))
+                self.assertTrue(0 < len(expected) < len(everything))
+                self.assertEqual(vms(options), expected)
+        period = vms("--period --since 07:22:36 --until 07:22:43")[0]
+        self.assertEqual((period["start_time"], period["end_time"]),
+                         ("2026-12-31T07:22:36Z", "2026-12-31T07:22:43.999999Z"))
+        self.assertIn("ends before it starts", self.vxs("vms --since 200 --until 100").stderr)
+        self.assertEqual([vm["domid"] for vm in vms("Domain-0")], [0])
+
+    def test_two_vms_imply_starts(self):
+        implied, explicit = self.vxs("diff web1 web2"), self.vxs("diff --starts web1 web2")
+        self.assertEqual((implied.returncode, implied.stdout), (0, explicit.stdout))
+
+    def test_blame_can_omit_the_children(self):
+        subtree = json_lines(self.vxs("--json blame /local/domain"))
+        self.assertGreater(len(subtree), 1)
+        self.assertEqual(json_lines(self.vxs("--json blame --no-children /local/domain")), subtree[:1])
+
     def test_errors_give_a_next_step(self):
         self.assertRegex(self.vxs("why dom5", None).stderr, "hint: .*a log or a dump.*--repository")
         (self.directory / "some.log").write_text("some text\n")

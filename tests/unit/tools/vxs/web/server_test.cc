@@ -9,6 +9,7 @@
 #include "tools/vxs/web/access.hh"
 #include "tools/vxs/web/listen.hh"
 #include "tools/vxs/web/query.hh"
+#include "tools/vxs/web/time_zone.hh"
 
 namespace vxs::web {
 namespace {
@@ -104,6 +105,20 @@ TEST(WebQuery, RejectsDisallowedCommandsAndOptions) {
     EXPECT_FALSE(query_to_args("log", {{field, "1"}})) << field;
   }
   EXPECT_FALSE(query_to_args("pool", {{"command", "bootstrap"}}));
+}
+
+TEST(WebTimeZone, SelectsTheFirstZoneThatTheHostCanUse) {
+  const support::TempDir database;
+  std::filesystem::create_directory(database.path() + "/Asia");
+  std::ofstream(database.path() + "/Asia/Tokyo") << "TZif";
+  const auto select = [&](const std::string& list) {
+    return select_time_zone(list, database.path());
+  };
+  EXPECT_EQ(select("Asia/Tokyo, UTC-9:00"), "Asia/Tokyo");
+  EXPECT_EQ(select("Asia/Katmandu, UTC-5:45"), "UTC-5:45");
+  EXPECT_EQ(select(database.path() + "/Asia/Tokyo"), "");
+  for (const char* const list : {"", "Asia", "Asia/../Asia/Tokyo", ":Asia/Tokyo", "UTC+"})
+    EXPECT_EQ(select(list), "") << list;
 }
 
 TEST(WebListener, SocketIsAccessibleOnlyToOwner) {
