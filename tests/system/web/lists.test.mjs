@@ -180,7 +180,8 @@ test('Compare, Tree and Log handle a directory of 5,000 children', async () => {
   await see('.totals', '5,001 differences');
   assert.equal(await page.locator('.nodes [data-row]').count(), 500);
   await page.getByText('Show more (4,501 not shown)').click();
-  await see('.nodes [data-row]', /^998$/);
+  await page.getByText('Show more (4,001 not shown)').waitFor();
+  assert.equal(await page.locator('.nodes [data-row]').count(), 1000);
   await load(`tree?from=${before}&path=/large/4999`);
   await see('.node.changed.open', '4999');
   await see('.differences', '5,001 differences');

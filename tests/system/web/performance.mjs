@@ -168,7 +168,8 @@ test('each query costs at most ten times as much as Git', async () => {
       assert.ok(
         name === 'other hosts' ||
           error === undefined ||
-          (['overwrites', 'recent races', 'existing VMs'].includes(name) && error.startsWith('no ')),
+          (['overwrites', 'recent races', 'existing VMs'].includes(name) &&
+            error.startsWith('no ')),
         `${name}: ${error}`,
       );
       results.push(result);

@@ -58,6 +58,22 @@ function testRecording(name, recording, steps) {
   });
 }
 
+test('a log without a time zone is shown in the zone in which its command reads it', async () => {
+  const log = `${dir}/trace.log`;
+  const recording = new URL('../../recordings/xenstored-4.17/basic.log.xz', import.meta.url);
+  await writeFile(log, execFileSync('xz', ['-dc', recording.pathname], { maxBuffer: 1 << 28 }));
+  const server = await startServer(['--repository', log]);
+  const page = await openPage(browser, server, { timezoneId: 'Asia/Tokyo' });
+  try {
+    await page.goto(`${server.origin}/#/log?since=12:44:30`);
+    await page.locator('.change', { hasText: '12:44:3' }).first().waitFor();
+    assert.doesNotMatch(await page.locator('main .command code').first().textContent(), /Tokyo/);
+  } finally {
+    await page.context().close();
+    await server.stop();
+  }
+});
+
 testRecording(
   'counts the children of a directory, and the differences as vxs does',
   'vxenstored/sample.fast-export',

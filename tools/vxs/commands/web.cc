@@ -18,6 +18,7 @@
 #include "tools/vxs/web/access.hh"
 #include "tools/vxs/web/listen.hh"
 #include "tools/vxs/web/server.hh"
+#include "tools/vxs/web/time_zone.hh"
 
 namespace vxs::tools {
 namespace {
@@ -134,9 +135,12 @@ int run(Context& context, const WebOptions& options) {
   constexpr int kNiceIncrement = 10;
   (void)!::nice(kNiceIncrement);
   const bool is_saved = !context.common.repository.empty() || context.source.is_temporary();
+  // The times of a log may lack a zone. A copied command must read them as the conversion has.
+  const std::string fixed_zone =
+      context.source.conversion_note().empty() ? "" : web::own_time_zone();
   web::Server server(std::move(listener->socket), token, subprocess_args(context.common),
                      can_select_hosts(context, *location) ? *host : "",
-                     is_saved ? "" : location->socket);
+                     is_saved ? "" : location->socket, fixed_zone);
   print_instructions(context, *location, *listener, *host, token);
   server.run();
   if (!listener->path.empty()) ::unlink(listener->path.c_str());

@@ -239,7 +239,8 @@ class HostOverview {
     const auto head = VXS_TRY(reader::read_commit(repository_, investigator_.head().id));
     const std::string scope = describe_scope(head);
     if (since_text.empty() && scope.empty()) {
-      query.since_us = investigator_.now_us() - kDefaultPeriodUs;
+      constexpr std::int64_t kMinuteUs = 60'000'000;
+      query.since_us = (investigator_.now_us() - kDefaultPeriodUs) / kMinuteUs * kMinuteUs;
       query.max_recent = kDefaultRecentVms;
     }
     std::optional<std::int64_t> since_us = query.since_us;
@@ -335,15 +336,18 @@ class HostOverview {
       });
       if (count != 0) counts.push_back(fmt::format("{} {}", count, text));
     }
-    constexpr std::size_t kMinutesLength = 16;
+    // Rounding down would claim a period in which VMs were not examined.
+    std::string since = since_us ? " since " + format_timestamp_ms(*since_us) : "";
+    for (const std::string_view zeros : {".000", ":00"}) {
+      if (!since.ends_with(zeros)) break;
+      since.resize(since.size() - zeros.size());
+    }
     const bool is_cut_short = problems_.size() >= kMaxListedProblems;
     const bool is_known = context_.limits.decisive() == nullptr;
     if (counts.empty())
       counts.emplace_back(is_known ? "No problems" : "Unknown: no recorded problem");
-    return fmt::format(
-        "{} among {}{}{}", fmt::join(counts, ", "), is_cut_short ? "the newest " : "",
-        plural(vm_count_, "VM"),
-        since_us ? " since " + format_timestamp_ms(*since_us).substr(0, kMinutesLength) : "");
+    return fmt::format("{} among {}{}{}", fmt::join(counts, ", "),
+                       is_cut_short ? "the newest " : "", plural(vm_count_, "VM"), since);
   }
 
   Result<void> write_text() const {

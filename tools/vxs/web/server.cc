@@ -103,11 +103,12 @@ QueryParams parse_query_params(evhttp_request* request) {
 }  // namespace
 
 Server::Server(Descriptor listener, std::string token, std::vector<std::string> base_args,
-               std::string default_host, std::string daemon_socket)
+               std::string default_host, std::string daemon_socket, std::string fixed_zone)
     : token_(std::move(token)),
       base_args_(std::move(base_args)),
       default_host_(std::move(default_host)),
       daemon_socket_(std::move(daemon_socket)),
+      fixed_zone_(std::move(fixed_zone)),
       base_(event_base_new()) {
   if (base_) http_.reset(evhttp_new(base_.get()));
   if (!http_)
@@ -173,7 +174,9 @@ void Server::handle_api_request(evhttp_request* request, std::string_view comman
   if (responses_.size() >= kMaxConcurrentRequests) {
     return send_error(request, 503, "too many concurrent requests: close some browser tabs");
   }
-  const std::string zone = select_time_zone(header(request, kTimeZoneHeader), kTimeZoneDatabase);
+  const std::string zone =
+      fixed_zone_.empty() ? select_time_zone(header(request, kTimeZoneHeader), kTimeZoneDatabase)
+                          : fixed_zone_;
   if (zone.empty() && !header(request, kTimeZoneHeader).empty())
     return send_error(request, 400, "invalid Time-Zone: expected a zone that this host has");
   CommandRequest child{.args = base_args_, .time_zone = zone};

@@ -17,10 +17,11 @@ class Server {
   /// Takes ownership of the listening socket `listener`. API requests must present `token` (see
   /// access.hh). `base_args` is the start of each child's command line: the program name and the
   /// global options. For `default_host`, see query_to_args(). A request with the header Pulse gets
-  /// the state of the daemon at `daemon_socket`, unless that is empty. Throws std::runtime_error if
+  /// the state of the daemon at `daemon_socket`, unless that is empty. Unless `fixed_zone` is
+  /// empty, it replaces the time zone of each request. Throws std::runtime_error if
   /// libevent cannot be set up.
   Server(Descriptor listener, std::string token, std::vector<std::string> base_args,
-         std::string default_host, std::string daemon_socket);
+         std::string default_host, std::string daemon_socket, std::string fixed_zone);
   Server(const Server&) = delete;
   Server& operator=(const Server&) = delete;
 
@@ -33,7 +34,7 @@ class Server {
 
   std::string token_;
   std::vector<std::string> base_args_;
-  std::string default_host_, daemon_socket_;
+  std::string default_host_, daemon_socket_, fixed_zone_;
   EventBase base_;
   HttpServer http_;
   /// Requests in progress. Declared last, so that they are destroyed before the libevent objects

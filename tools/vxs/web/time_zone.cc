@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cctype>
+#include <cstdlib>
 
 #include "store/base/text.hh"
 
@@ -31,6 +32,15 @@ std::string select_time_zone(std::string_view candidates, const std::filesystem:
       return std::string(zone);
   }
   return {};
+}
+
+std::string own_time_zone() {
+  if (const char* const zone = std::getenv("TZ")) return *zone == '\0' ? "UTC" : zone;
+  constexpr const char* kFile = "/etc/localtime";
+  std::error_code ignored;
+  const std::string target = std::filesystem::read_symlink(kFile, ignored);
+  if (const auto parts = split_once(target, "/zoneinfo/")) return std::string(parts->second);
+  return std::filesystem::exists(kFile, ignored) ? kFile : "UTC";
 }
 
 }  // namespace vxs::web

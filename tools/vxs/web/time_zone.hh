@@ -13,4 +13,7 @@ namespace vxs::web {
 [[nodiscard]] std::string select_time_zone(std::string_view candidates,
                                            const std::filesystem::path& database);
 
+/// Returns the value of TZ that selects this process's own time zone.
+[[nodiscard]] std::string own_time_zone();
+
 }  // namespace vxs::web

@@ -1,8 +1,8 @@
 // The HTTP API. Each request runs a vxs command, and the response is its `--json` output, one
 // object per line. vxs-json(5) documents the fields. Arguments go to vxs as the user typed them.
 import { escapeInvisible, parseRow } from './escape.js';
-import { authorisation, hostName, memberName } from './session.js';
-import { zoneCandidates } from './time.js';
+import { authorisation, hostName, isConversion, memberName } from './session.js';
+import { imposeZone, zoneCandidates } from './time.js';
 
 /// `kind` is one of:
 ///   absent        vxs has found nothing
@@ -88,6 +88,7 @@ export async function* runCommand(command, fields, signal, wantsPulse = false) {
       signal: controller.signal,
     });
     queryZone = response.headers.get('Time-Zone') ?? queryZone;
+    if (queryZone && isConversion()) imposeZone(queryZone);
     for await (const line of readLines(response.body)) {
       const row = parseRow(line);
       if (row.schema?.startsWith('copy_note/')) {

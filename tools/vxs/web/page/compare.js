@@ -72,13 +72,14 @@ function Differences({ query, linkTo }) {
   const count = (op) => rows.filter((row) => row.op === op).length;
   const [added, removed] = [count('create'), count('rm')];
   const changed = rows.length - added - removed;
+  const format = (number) => number.toLocaleString('en');
   return html`
     <p class="totals">
       <b>${formatCount(rows.length, 'difference')}</b>
       ${
         isStarts
-          ? ' between the two starts, earliest first: − is the first VM, and + the second'
-          : `: ${added} added, ${changed} changed, ${removed} removed`
+          ? ' between the two starts, earliest first'
+          : `: ${format(added)} added, ${format(changed)} changed, ${format(removed)} removed`
       }
     </p>
     <${NodeChanges} changes=${rows} isOrdered=${isStarts} linkTo=${isStarts ? null : linkTo} />
@@ -106,6 +107,16 @@ function Revisions({ fields }) {
   `;
 }
 
+const describe = (instance) =>
+  `${vmLabel(instance)} ${formatDateTime(parseTime(instance.start_time), false)}: ` +
+  instance.summary;
+
+/// Names the instance that a VM argument selects.
+function ChosenStart({ sign, vm }) {
+  const [instance] = useQuery('why', { vm }, { isLookup: true, isBackground: true }).rows;
+  return instance && html`<p class="start">${sign} ${describe(instance)}</p>`;
+}
+
 function Starts({ fields }) {
   const { from, to, since, until } = fields;
   const isChosen = from && to;
@@ -119,9 +130,6 @@ function Starts({ fields }) {
   const command = html`
     <${Command} name="diff" options=${{ starts: true }} operands=${[from, to]} />
   `;
-  const describe = (instance) =>
-    `${vmLabel(instance)} ${formatDateTime(parseTime(instance.start_time), false)}: ` +
-    instance.summary;
   return html`
     <${CompareForm} fields=${fields} inputs=${inputs}
       hint="A name, a domid or an earlier start (web1@22:35)"
@@ -134,7 +142,11 @@ function Starts({ fields }) {
     <//>
     ${
       isChosen
-        ? html`<${Differences} key=${`${from} ${to}`} query=${query} />`
+        ? html`
+            <${ChosenStart} sign="−" vm=${from} />
+            <${ChosenStart} sign="+" vm=${to} />
+            <${Differences} key=${`${from} ${to}`} query=${query} />
+          `
         : html`<p class="placeholder">Choose two starts, such as a good one and a failed one.</p>`
     }
   `;

@@ -44,7 +44,7 @@ const NodeFacts = ({ node }) => html`
     <dd><${Permissions} text=${node.permissions} /></dd>
     ${
       node.permissions_seq !== node.seq &&
-      html`<dt>Set in</dt><dd><${LastChange} node=${node} prefix="permissions_" /></dd>`
+      html`<dt>Permissions set in</dt><dd><${LastChange} node=${node} prefix="permissions_" /></dd>`
     }
   </dl>
 `;
@@ -83,7 +83,9 @@ export function NodePanel({ tree: { at, isFixed, selected: path }, seq, route })
         !isReport() &&
         !blame.isStale &&
         html`
-          <p class="muted">To preview restoring this subtree, run on the host:</p>
+          <p class="muted">
+            To preview restoring this subtree, run on the host that recorded this history:
+          </p>
           <${Command} name="restore" options=${{ at: seq }} operands=${[node.path]}
             prefix=${isExternalRepository() ? 'vxs' : null} />
         `

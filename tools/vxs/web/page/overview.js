@@ -19,10 +19,12 @@ const problemNames = { failed: 'failed', unknown: 'unknown', in_progress: 'in pr
 
 /// Returns the latest object from `vxs status`, or null. Its additional field `requestRate` is the
 /// number of requests per second since the previous poll, or null. Polls once a minute, and when
-/// the daemon's `pulse` changes. The next poll then comes early, to provide a rate.
+/// the daemon's `pulse` changes. The next poll then comes early, to provide a rate. During a
+/// critical problem it polls more often, so that the operator sees the effect of a remedy.
 export function useStatus(isEnabled, pulse) {
   const [status, setStatus] = useState(null);
   const previous = useRef({});
+  const isCritical = status?.problems.some(({ severity }) => severity === 'critical') ?? false;
   useEffect(() => {
     if (!isEnabled) return undefined;
     const controller = new AbortController();
@@ -47,14 +49,14 @@ export function useStatus(isEnabled, pulse) {
     poll();
     const timers = isExternalRepository()
       ? []
-      : [setTimeout(poll, 2000), setInterval(poll, 60_000)];
+      : [setTimeout(poll, 2000), setInterval(poll, isCritical ? 5000 : 60_000)];
     document.addEventListener('visibilitychange', poll);
     return () => {
       controller.abort();
       timers.forEach((timer) => clearTimeout(timer));
       document.removeEventListener('visibilitychange', poll);
     };
-  }, [isEnabled, pulse]);
+  }, [isEnabled, pulse, isCritical]);
   // The limits of the answers depend on the daemon. The first pulse only confirms its state.
   const wasKnown = useRef(false);
   useEffect(() => {

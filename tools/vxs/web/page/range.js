@@ -28,7 +28,7 @@ export const rangeFields = ({ from, to }) => ({
   until: formatTimestamp(to),
 });
 
-/// A revision from a chart or a link is shown in the browser's time zone, and any other as typed.
+/// A revision from a chart or a link is shown in the page's time zone, and any other as typed.
 const displayText = (revision = '', hasMilliseconds = true) =>
   formatDateTime(parseTimestamp(revision), hasMilliseconds) || revision;
 export const describeRevision = (revision) => displayText(revision, false).replace(/^\d+$/, '#$&');

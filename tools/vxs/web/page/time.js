@@ -1,29 +1,52 @@
-// Formats times and durations as vxs does, but in the browser's time zone.
+// Formats times and durations as vxs does, in the page's time zone. That is the browser's, unless
+// the server imposes its own.
 const pad2 = (number) => String(number).padStart(2, '0');
+
+let imposedZone = null;
+/// Selects a time zone by its name, if the browser knows it.
+export function imposeZone(timeZone) {
+  try {
+    imposedZone ??= new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
+  } catch {
+    // The label of the browser's own zone remains true.
+  }
+}
+/// Returns the minutes by which the page's time zone is ahead of UTC at a time.
+function offsetMinutes(ms) {
+  if (!imposedZone || !Number.isFinite(ms)) return -new Date(ms).getTimezoneOffset();
+  const [, sign = '+', hours = 0, minutes = 0] =
+    /GMT([+-])(\d+):(\d+)/.exec(imposedZone.format(ms)) ?? [];
+  return Number(`${sign}1`) * (60 * hours + Number(minutes));
+}
+/// Returns a Date whose UTC fields are those of a time in the page's time zone.
+const wallClock = (ms) => new Date(ms + 60_000 * offsetMinutes(ms));
 
 /// Converts a timestamp from vxs to milliseconds since 1970, keeping the microseconds. Returns NaN
 /// if the time is unknown. The functions below format NaN as an empty string.
 export const parseTime = (text) =>
   (Date.parse(text) || NaN) + Number(`0.${/\.\d{3}(\d*)/.exec(text)?.[1] ?? ''}0`);
 
+/// Formats milliseconds since 1970 as "20 Dec".
+export const formatDay = (ms) =>
+  wallClock(ms).toLocaleDateString('en-GB', { day: 'numeric', month: 'short', timeZone: 'UTC' });
 /// Formats milliseconds since 1970 as "22:35:14.328".
 export function formatTime(ms, hasMilliseconds = true) {
   if (!ms) return '';
-  const time = new Date(ms);
-  const text = `${pad2(time.getHours())}:${pad2(time.getMinutes())}:${pad2(time.getSeconds())}`;
-  return hasMilliseconds ? `${text}.${String(time.getMilliseconds()).padStart(3, '0')}` : text;
+  const time = wallClock(ms);
+  const text = [time.getUTCHours(), time.getUTCMinutes(), time.getUTCSeconds()].map(pad2).join(':');
+  return hasMilliseconds ? `${text}.${String(time.getUTCMilliseconds()).padStart(3, '0')}` : text;
 }
 /// Formats milliseconds since 1970 as "2026-12-20".
 export function formatDate(ms) {
   if (!ms) return '';
-  const time = new Date(ms);
-  return `${time.getFullYear()}-${pad2(time.getMonth() + 1)}-${pad2(time.getDate())}`;
+  const time = wallClock(ms);
+  return `${time.getUTCFullYear()}-${pad2(time.getUTCMonth() + 1)}-${pad2(time.getUTCDate())}`;
 }
 export const formatDateTime = (ms, hasMilliseconds = true) =>
   `${formatDate(ms)} ${formatTime(ms, hasMilliseconds)}`.trim();
-/// Returns the browser's time zone at a time, such as "UTC" or "UTC+5:45".
+/// Returns the page's time zone at a time, such as "UTC" or "UTC+5:45".
 export function zoneName(ms = Date.now()) {
-  const offset = -new Date(ms).getTimezoneOffset();
+  const offset = offsetMinutes(ms);
   const minutes = Math.abs(offset) % 60;
   return offset === 0
     ? 'UTC'
@@ -82,7 +105,7 @@ const stepFor = (length, count) =>
 /// is set.
 export function ticks({ from, to }, width, startsWithDate = true) {
   const step = stepFor(to - from, Math.max(2, width / 130));
-  const zoneOffset = new Date(from).getTimezoneOffset() * 60_000;
+  const zoneOffset = -offsetMinutes(from) * 60_000;
   const list = [];
   let previousEnd = -Infinity; // A label that would overlap the previous one is skipped.
   let day = startsWithDate ? '' : formatDate(from);

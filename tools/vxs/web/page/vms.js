@@ -1,7 +1,7 @@
 // Names, links and cards for the domain instances that `vxs vms` and `vxs why` print.
 import { html } from './preact.js';
 import { routeUrl } from './route.js';
-import { formatDateTime, formatTime, parseTime } from './time.js';
+import { formatDateTime, formatDay, formatTime, parseTime } from './time.js';
 import { classes, formatCount } from './widgets.js';
 
 /// Returns the VM argument that identifies this instance in other queries: dom7#161, or dom7@TIME
@@ -68,7 +68,7 @@ export function VmCard({ instance, isOpen, fields }) {
         start > 0 &&
         html`
           <time title=${`Created ${formatDateTime(start)}`}>
-            ${new Date(start).toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })}${' '}
+            ${formatDay(start)}${' '}
             ${formatTime(start).slice(0, 5)}
           </time>
         `

@@ -87,7 +87,7 @@ function mayLookEqual(value, other) {
 /// A node's value, followed by its meaning if it is a code: 4 (Connected). `other` is a value that
 /// is shown beside it, from which it must look different.
 export function Value({ path, value, other }) {
-  if (value === '') return html`<i class="muted">empty</i>`;
+  if (value === '') return html`<i class="muted">${other === 'empty' ? '""' : 'empty'}</i>`;
   const meaning = explainValue(path, value);
   const escaped = escapeNonAscii(value);
   const isConfusable = other && mayLookEqual(value, other);
