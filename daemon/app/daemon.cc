@@ -169,6 +169,7 @@ void Daemon::add_control_commands() {
       service_.tree_stats());
   const StatusSources sources{
       .config = resources_.config,
+      .loader = loader_,
       .overflow = journal_files().env(),
       .server = server(),
       .domains = server().domains(),

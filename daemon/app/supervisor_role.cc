@@ -14,6 +14,7 @@
 #include "daemon/reload/config_loader.hh"
 #include "daemon/supervisor/supervisor.hh"
 #include "daemon/update/incoming_swap.hh"
+#include "daemon/update/inherited_files.hh"
 #include "store/base/c_strings.hh"
 
 namespace vxs::daemon {
@@ -51,6 +52,13 @@ void refuse_takeover(const swap::Predecessor& predecessor, const std::string& re
   logging::start(logging::Target::kSyslog);
   spdlog::error("live update: {}; {}", reason, predecessor.resume(reason, config).text());
   logging::stop();
+}
+
+/// C xenstored does not probe its successor, and always serves Xen.
+Result<void> check_keeps_clients(const config::Config& config) {
+  if (config.xen == config::XenMode::kOff)
+    return rejected("cannot take over guest connections: 'xen' is off");
+  return swap::check_socket_path(config.socket_path, "C xenstored");
 }
 
 /// Returns `failure_code` if the supervisor itself cannot start.
@@ -109,6 +117,10 @@ int run_supervisor(std::vector<std::string> arguments, supervisor::Role role) {
   }
   if (oxenstored && oxenstored->probe_only)
     return reply_to_oxenstored_probe(swap::check_takeover(*config));
+  if (predecessor && !oxenstored) {
+    if (const auto usable = check_keeps_clients(*config); !usable)
+      refuse_takeover(*predecessor, usable.error().text(), *config);
+  }
 
   // Each daemon reads the files again, and would find a pipe empty.
   if (std::error_code ignored;

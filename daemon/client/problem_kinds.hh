@@ -46,6 +46,8 @@ inline constexpr std::array kProblemKinds{
     ProblemKind{"disk-unlocked", Severity::kCritical},
     ProblemKind{"locks-blocked", Severity::kCritical},
     ProblemKind{"etcd-alarm", Severity::kCritical},
+    ProblemKind{"vm-failed", Severity::kWarning},
+    ProblemKind{"change-not-applied", Severity::kWarning},
     ProblemKind{"guest-rings-unserved", Severity::kWarning},
     ProblemKind{"ring-slots-low", Severity::kWarning},
     ProblemKind{"zombie-domains", Severity::kWarning},

@@ -12,10 +12,16 @@
 namespace vxs::config {
 namespace {
 
+/// vxenstored-enable writes this drop-in.
+constexpr std::string_view kGeneratedSuffix = "/00-enable.toml";
+
+std::filesystem::path drop_in_directory(std::filesystem::path main_file) {
+  if (main_file.extension() == ".toml") main_file.replace_extension();
+  return main_file += ".d";
+}
+
 Result<std::vector<std::string>> list_drop_ins(const std::string& main_file) {
-  std::filesystem::path directory = main_file;
-  if (directory.extension() == ".toml") directory.replace_extension();
-  directory += ".d";
+  const std::filesystem::path directory = drop_in_directory(main_file);
   std::vector<std::string> names;
   std::error_code error;
   if (!std::filesystem::is_directory(directory, error)) return names;
@@ -58,6 +64,8 @@ std::vector<Result<ConfigFile>> read_each_config_file(const std::string& main_fi
       (is_required && names.empty())) {
     names.insert(names.begin(), main_file);
   }
+  std::ranges::stable_partition(
+      names, [](const std::string& name) { return name.ends_with(kGeneratedSuffix); });
   std::vector<Result<ConfigFile>> files;
   if (!drop_ins) files.emplace_back(tl::unexpected(drop_ins.error()));
   for (const std::string& name : names) {
@@ -77,6 +85,22 @@ Result<ConfigFiles> read_config_files(const std::string& main_file, bool is_requ
     files.push_back(*std::move(file));
   }
   return files;
+}
+
+std::vector<std::string> misnamed_drop_ins(const std::string& main_file) {
+  std::vector<std::string> names;
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry(drop_in_directory(main_file), error), end;
+       !error && entry != end; entry.increment(error)) {
+    const std::string name = entry->path().filename();
+    if (!name.starts_with('.') && !name.ends_with(".toml")) names.push_back(entry->path());
+  }
+  std::ranges::sort(names);
+  return names;
+}
+
+bool has_file(const ConfigFiles& files, const std::string& name) {
+  return std::ranges::count(files, name, &ConfigFile::name) != 0;
 }
 
 std::string file_names(const ConfigFiles& files) {

@@ -1,9 +1,11 @@
 // This is the only file that includes toml++.
 #define TOML_EXCEPTIONS 0
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <toml++/toml.h>
 
 #include <algorithm>
+#include <map>
 #include <numeric>
 #include <sstream>
 #include <string_view>
@@ -15,6 +17,7 @@
 #include "protocol/escape.hh"
 #include "protocol/path_glob.hh"
 #include "store/base/byte_size.hh"
+#include "store/base/crc32c.hh"
 #include "store/base/text.hh"
 
 namespace vxs::config {
@@ -73,6 +76,22 @@ std::optional<std::chrono::seconds> parse_max_age(std::string_view text) {
   const auto age = parse_duration(text);
   if (!age || (*age % std::chrono::hours(1)).count() != 0) return std::nullopt;
   return std::chrono::ceil<std::chrono::seconds>(*age);
+}
+
+/// Below this, a guest cannot connect a device or acknowledge a request to shut down.
+std::uint32_t least_usable(Quota quota) {
+  switch (quota) {
+    case Quota::kMemory:
+      return 32U << 10U;
+    case Quota::kNodeSize:
+      return 64;
+    case Quota::kPathMax:
+      return 32;
+    case Quota::kNodes:
+      return 5;
+    default:
+      return 0;
+  }
 }
 
 /// Applies a TOML document to a Config and records the first error.
@@ -252,7 +271,14 @@ class ConfigReader {
       const auto name = info.name.substr(soft ? std::string_view("soft-").size() : 0);
       if (key_is(name) || (!info.alias.empty() && key_ == info.alias)) {
         const auto parse = [&](std::string_view text) { return parse_quota(info.quota, text); };
-        return read_parsed(node, parse, quota_syntax(info.quota), config_.quotas[info.quota]);
+        std::uint32_t& limit = config_.quotas[info.quota];
+        read_parsed(node, parse, quota_syntax(info.quota), limit);
+        if (const std::uint32_t least = least_usable(info.quota); limit != 0 && limit < least) {
+          report_invalid_value(
+              node, fmt::format("0 for no limit, or at least {} ({}), which every guest needs",
+                                least, info.description));
+        }
+        return;
       }
     }
     report_unknown_key(node);
@@ -471,6 +497,19 @@ Result<std::vector<Assignment>> list_assignments(const ConfigFiles& files) {
     VXS_TRY(append_assignments(file.name, document, "", assignments));
   }
   return assignments;
+}
+
+std::uint64_t settings_digest(const ConfigFiles& files) {
+  std::multimap<std::string, std::vector<std::string>> settings;
+  for (const Assignment& each : list_assignments(files).value_or(std::vector<Assignment>())) {
+    const bool is_for_pool =
+        each.key.starts_with("replication.") || each.key.starts_with("ha-store.");
+    if (each.overridden_at.empty() && !is_for_pool) settings.emplace(each.key, each.values);
+  }
+  std::string text;
+  for (const auto& [key, values] : settings)
+    text += fmt::format("{}={}\n", key, fmt::join(values, "\n"));
+  return crc32c(0, text);
 }
 
 }  // namespace vxs::config

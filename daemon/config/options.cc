@@ -570,6 +570,8 @@ std::optional<EarlyExit> check_config(int argc, const char* const* argv,
     if (overridden_at.empty()) continue;
     text += fmt::format("{}note: {} overrides '{}' in {}\n", prefix, overridden_at, key, location);
   }
+  for (const std::string& name : misnamed_drop_ins(config->config_file))
+    text += fmt::format("{}note: {} is ignored: its name does not end in .toml\n", prefix, name);
   text += prefix + "configuration is valid (" + file_names(config->files) + ")\n";
   return EarlyExit{text, 0};
 }
@@ -591,10 +593,7 @@ Result<Config> reparse_config(int argc, const char* const* argv, const Environme
   CommandLine command_line(argc, argv);
   if (const auto result = command_line.parse(); !result) return invalid(result.error().message);
   const std::string main_file = selected_file(command_line.config_file(), environment);
-  const auto has_main_file = [&](const ConfigFiles& list) {
-    return !list.empty() && list.front().name == main_file;
-  };
-  if (has_main_file(previous) && !has_main_file(files)) {
+  if (has_file(previous, main_file) && !has_file(files, main_file)) {
     return os_error("cannot read", main_file, ENOENT);
   }
   return command_line.build_config(environment, files);

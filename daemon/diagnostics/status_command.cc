@@ -6,10 +6,13 @@
 #include <utility>
 
 #include "daemon/client/status.hh"
+#include "daemon/config/file.hh"
 #include "daemon/config/salvage.hh"
 #include "daemon/process/host_info.hh"
+#include "daemon/reload/config_loader.hh"
 #include "daemon/server/control/control_vxs_quota.hh"
 #include "daemon/server/server_status.hh"
+#include "daemon/supervisor/protocol/handover.hh"
 #include "store/base/text.hh"
 #include "store/base/version.hh"
 #include "store/state/seq_jump.hh"
@@ -57,6 +60,29 @@ void add_process_status(const StatusSources& sources, client::Status& status) {
   const auto poison_files = sources.poison_reports.list();
   status.poison_requests = poison_files.size();
   if (!poison_files.empty()) status.poison_request_file = poison_files.back();
+}
+
+/// `vxs status` compares these fields with the installed files.
+void add_installation_status(const StatusSources& sources, client::Status& status) {
+  const config::Config& config = sources.config;
+  if (!config.config_file.empty()) {
+    status.config_path = config.config_file;
+    status.config_digest = config::settings_digest(config.files);
+  }
+  if (config::has_file(config.files, config.config_file))
+    status.config_main_file = config.config_file;
+  if (auto names = sources.loader.settings_for_next_boot(config); !names.empty())
+    status.config_next_boot = std::move(names);
+  if (auto path = supervisor::upgraded_binary_path(); !path.empty())
+    status.replaced_program = std::move(path);
+}
+
+std::uint64_t count_running_vms(const Domains& domains) {
+  return static_cast<std::uint64_t>(
+      std::ranges::count_if(domains.state().domains, [&](const auto& entry) {
+        const auto& [domid, domain] = entry;
+        return domain.introduced && !domain.shutdown_seen && !domains.served_from_startup(domid);
+      }));
 }
 
 void add_host_ring_status(const RingServer& rings, const IntroducedDomains& introduced,
@@ -167,12 +193,14 @@ ControlResult handle_status_command(const StatusSources& sources, ControlArgs ar
   server.refusals().flush_for_query();
   client::Status status = server_status(server);
   add_process_status(sources, status);
+  add_installation_status(sources, status);
   status.quota_exceeded_domains = client::DomainList{quota_exceeded_domains(server.accounts())};
   if (sources.rings != nullptr) {
     add_host_ring_status(*sources.rings, server.introduced(), sources.domains, status);
     add_unserved_ring_status(*sources.rings, server.introduced(), sources.domains, status);
     status.disabled_guests = client::DomainList{server.introduced().disabled_guests()};
     status.cut_off_guests = cut_off_guests(sources.domains);
+    status.running_vms = count_running_vms(sources.domains);
     add_ring_slots(sources.session_area, status);
     add_zombies(server.zombies(), status);
   }

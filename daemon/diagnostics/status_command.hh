@@ -20,9 +20,12 @@
 
 namespace vxs::daemon {
 
+class ConfigLoader;
+
 /// The components that the status describes.
 struct StatusSources {
   const config::Config& config;
+  const ConfigLoader& loader;
   const store::OverflowEnv& overflow;
   Server& server;
   const Domains& domains;

@@ -136,6 +136,20 @@ void ConfigLoader::log_changes(const config::Config& effective,
   }
 }
 
+std::vector<std::string> ConfigLoader::settings_for_next_boot(const config::Config& config) const {
+  std::vector<std::string> names;
+  if (config.files == config.startup_files) return names;
+  const auto latest = parse(config.files), startup = parse(config.startup_files);
+  if (!latest || !startup) return names;
+  for (const Setting& setting : settings()) {
+    if (!setting.apply && setting.format(*latest) != setting.format(*startup) &&
+        setting.format(*latest) != setting.format(config))
+      names.push_back(setting.name);
+  }
+  if (latest->journal_max_bytes < config.journal_max_bytes) names.emplace_back("journal-max-size");
+  return names;
+}
+
 void ConfigLoader::save(const config::Config& config, supervisor::Client& supervisor) {
   if (auto fd =
           save_configuration(supervisor, {config.startup_files, config.files, history_files_}))

@@ -64,6 +64,9 @@ class ConfigLoader {
   [[nodiscard]] bool ends_history(std::vector<std::string> arguments,
                                   supervisor::Client& supervisor) const;
 
+  /// Returns the names of the settings that `config.files` has changed, but that need a reboot.
+  [[nodiscard]] std::vector<std::string> settings_for_next_boot(const config::Config& config) const;
+
  private:
   /// Depends only on the environment, so that invalid files cannot change it.
   [[nodiscard]] std::string boot_configuration_path() const;

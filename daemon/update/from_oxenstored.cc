@@ -4,17 +4,13 @@
 #include <fmt/format.h>
 #include <poll.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 
 #include <algorithm>
 #include <array>
 #include <chrono>
-#include <cstddef>
 #include <cstdint>
 #include <cstdlib>
-#include <filesystem>
 #include <optional>
-#include <system_error>
 #include <utility>
 
 #include "daemon/config/values.hh"
@@ -60,20 +56,6 @@ constexpr std::array<OxenstoredOption, 10> kOxenstoredOptions{
 constexpr std::string_view kDumpHeader = "$xenstored-dump-format";
 /// `xenstore-control` repeats its request once a second.
 constexpr auto kRequesterTimeout = 2s;
-
-/// Returns the path of this process's listening socket, or an empty string if there is none or it
-/// is unnamed.
-std::string listening_socket() {
-  for (const int fd : inherited_descriptors()) {
-    if (!check_socket(fd, true)) continue;
-    sockaddr_un address{};
-    socklen_t size = sizeof address;
-    if (::getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size) != 0) continue;
-    const std::size_t max_length = size - offsetof(sockaddr_un, sun_path);
-    return {address.sun_path, std::find(address.sun_path, address.sun_path + max_length, '\0')};
-  }
-  return {};
-}
 
 // --- oxenstored configuration ------------------------------------------------
 
@@ -228,16 +210,9 @@ std::optional<OxenstoredInvocation> parse_oxenstored_invocation(int argc, const 
 }
 
 Result<void> check_takeover(const config::Config& config) {
-  const std::string socket = listening_socket();
-  if (socket.empty())
+  if (listening_socket().empty())
     return rejected("not started by oxenstored: no listening socket was inherited");
-  std::error_code error;
-  // The socket file may have been removed. That is not an error, because vxenstored recreates it.
-  if (socket != config.socket_path &&
-      !std::filesystem::equivalent(socket, config.socket_path, error)) {
-    return rejected("socket path mismatch: oxenstored listens on " + socket +
-                    ", but vxenstored is configured for " + config.socket_path);
-  }
+  VXS_TRY(check_socket_path(config.socket_path, "oxenstored"));
   VXS_TRY(process::prepare_directories(config));
   process::InheritedLocks no_locks;
   VXS_TRY(process::DirectoryLocks::acquire(config, no_locks));

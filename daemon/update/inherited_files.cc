@@ -2,9 +2,12 @@
 
 #include <fcntl.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
+#include <cstddef>
 #include <cstdlib>
 #include <filesystem>
 #include <optional>
@@ -57,6 +60,29 @@ std::vector<int> inherited_descriptors() {
     if (fd > STDERR_FILENO && ::fcntl(fd, F_GETFD) == 0) inherited.push_back(fd);
   }
   return inherited;
+}
+
+std::string listening_socket() {
+  for (const int fd : inherited_descriptors()) {
+    if (!check_socket(fd, true)) continue;
+    sockaddr_un address{};
+    socklen_t size = sizeof address;
+    if (::getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size) != 0) continue;
+    const std::size_t max_length = size - offsetof(sockaddr_un, sun_path);
+    return {address.sun_path, std::find(address.sun_path, address.sun_path + max_length, '\0')};
+  }
+  return {};
+}
+
+Result<void> check_socket_path(const std::string& configured, std::string_view predecessor) {
+  const std::string socket = listening_socket();
+  std::error_code error;
+  // The socket file may have been removed. That is not an error, because vxenstored recreates it.
+  if (socket.empty() || socket == configured ||
+      std::filesystem::equivalent(socket, configured, error))
+    return {};
+  return rejected("socket path mismatch: " + std::string(predecessor) + " listens on " + socket +
+                  ", but vxenstored is configured for " + configured);
 }
 
 }  // namespace vxs::swap

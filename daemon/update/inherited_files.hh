@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "store/base/result.hh"
@@ -26,5 +27,12 @@ void set_cloexec_nonblocking(int fd);
 
 /// Returns the open descriptors above 2 that are not close-on-exec.
 [[nodiscard]] std::vector<int> inherited_descriptors();
+
+/// Returns the path of this process's listening socket, or an empty string if there is none or it
+/// is unnamed.
+[[nodiscard]] std::string listening_socket();
+/// Fails if the clients of `predecessor`, a daemon's name, use another socket than `configured`.
+[[nodiscard]] Result<void> check_socket_path(const std::string& configured,
+                                             std::string_view predecessor);
 
 }  // namespace vxs::swap

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdlib>
+#include <utility>
 
 #include "daemon/logging/log.hh"
 #include "daemon/logging/spdlog.hh"
@@ -160,6 +161,7 @@ std::string StockUpdate::hand_over() {
     exit_process(EXIT_SUCCESS);
   }
   spdlog::error("live update: {}; restarting the daemon", result.error().text());
+  store_failure_marker(result.error().text());
   if (!deps_.supervisor.await_supervisor()) {
     deps_.supervisor.managed()
         ? spdlog::error(
@@ -167,7 +169,7 @@ std::string StockUpdate::hand_over() {
               "processes")
         : spdlog::critical("live update: cannot restart the daemon: no supervisor is running");
   }
-  exit_process(EXIT_FAILURE);
+  exit_process(supervisor::kPlannedRestartExitCode);
 }
 
 Result<void> StockUpdate::write_handover(const std::map<std::string, int>& fd_numbers) {
@@ -248,7 +250,7 @@ Result<void> StockUpdate::write_handover(const std::map<std::string, int>& fd_nu
       deps_.checkpoint_meta(deps_.server.journal().last_seq() + 1), deps_.empty_tree()));
   plan.renames.push_back(std::move(staged_rename));
   VXS_CRASH_POINT("swap-end-prepared");
-  store_failure_marker();
+  store_failure_marker("Error activating new binary.");
   VXS_CRASH_POINT("swap-marker-stored");
   auto handed_over = deps_.supervisor.hand_over(plan);
   // Remove the staged checkpoint, or the next start would conclude that the daemon crashed while
@@ -272,15 +274,15 @@ std::optional<LiveConnection> StockUpdate::export_unattached_ring(const SessionS
   return live;
 }
 
-/// Stores an error reply in case the supervisor cannot execute the new binary. The supervisor then
-/// restarts vxenstored, which executes the pending `-s` request again and sends this reply.
-void StockUpdate::store_failure_marker() {
+/// Stores an error reply in case the handover fails. The supervisor then restarts vxenstored, which
+/// executes the pending `-s` request again and sends this reply.
+void StockUpdate::store_failure_marker(std::string reply) {
   UpdateMarker marker;
   marker.stage = UpdateMarker::Stage::kFailed;
   marker.connection = request_->connection;
   marker.ordinal = request_->ordinal;
   marker.version = version();
-  marker.text = "Error activating new binary.";
+  marker.text = std::move(reply);
   marker_fd_ = marker.write();
   if (marker_fd_) deps_.supervisor.keep(kUpdateMarkerName, marker_fd_.get());
 }

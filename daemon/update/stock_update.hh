@@ -74,7 +74,7 @@ class StockUpdate {
   [[nodiscard]] std::optional<store::migration::LiveConnection> export_unattached_ring(
       const SessionSlot& slot) const;
   [[nodiscard]] std::string format_long_transactions() const;
-  void store_failure_marker();
+  void store_failure_marker(std::string reply);
   [[noreturn]] static void exit_process(int status);
 
   Dependencies deps_;

@@ -1,10 +1,11 @@
-// usage: guest-relay MACHINE_DIRECTORY DOMID [hold]
+// usage: guest-relay MACHINE_DIRECTORY DOMID [hold|crash]
 //
 // A guest for the Python tests. It creates the domain and prints its store port. It then relays
 // each request from the socket on standard input to the ring, and returns the reply and the watch
 // events that precede it. It destroys the domain when the socket is closed.
 //
-// With `hold`, it only maps a page of an existing domain until its input ends.
+// With `hold`, it only maps a page of an existing domain until its input ends. With `crash`,
+// it only makes such a domain crash.
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -18,6 +19,8 @@
 #include "tests/support/fake_guest.hh"
 
 namespace {
+
+constexpr std::uint32_t kCrash = 3;  // SHUTDOWN_crash
 
 bool receive(void* data, std::size_t size) {
   return size == 0 || ::recv(STDIN_FILENO, data, size, MSG_WAITALL) == static_cast<ssize_t>(size);
@@ -47,6 +50,7 @@ int main(int argc, char** argv) {
   std::signal(SIGPIPE, SIG_IGN);  // the daemon may be killed at any time
   vxs::fakexen::Machine machine(argv[1]);
   const auto domid = static_cast<std::uint32_t>(std::stoul(argv[2]));
+  if (argc == 4 && std::string(argv[3]) == "crash") return machine.shutdown(domid, kCrash) ? 0 : 1;
   if (argc == 4) {
     void* const page = machine.map_page(domid, true).value();
     std::cout << "mapped\n" << std::flush;

@@ -17,8 +17,11 @@ if(TARGET vxenstored-replicate)
   install(PROGRAMS replication/setup/pool-setup DESTINATION lib/vxenstored)
   install(DIRECTORY replication/setup/pool_setup DESTINATION lib/vxenstored
     FILES_MATCHING PATTERN "*.py" PATTERN __pycache__ EXCLUDE)
-  install(PROGRAMS replication/locks/block-pool
-    DESTINATION ${CMAKE_INSTALL_FULL_SYSCONFDIR}/xen/scripts)
+  # `cmake --install --prefix` sets the prefix after the configuration, and only /usr implies /etc.
+  install(CODE "
+    string(REGEX REPLACE \"^/usr/?$\" \"\" root \"\${CMAKE_INSTALL_PREFIX}\")
+    file(INSTALL \"${PROJECT_SOURCE_DIR}/replication/locks/block-pool\" TYPE PROGRAM
+      DESTINATION \"\${root}/etc/xen/scripts\")")
   # Pacemaker searches only /usr/lib/ocf.
   install(PROGRAMS replication/locks/Xen DESTINATION lib/ocf/resource.d/vxenstored)
 endif()
@@ -49,8 +52,9 @@ endif()
 # systemd searches lib on every architecture, so these do not use CMAKE_INSTALL_LIBDIR.
 install(DIRECTORY systemd/ DESTINATION lib/systemd/system
   FILES_MATCHING PATTERN "*.service" PATTERN "*.timer")
-install(PROGRAMS systemd/create-users systemd/git-as-owner DESTINATION lib/vxenstored)
-install(PROGRAMS tools/packaging/vxenstored-enable DESTINATION lib/vxenstored RENAME launch)
+install(PROGRAMS systemd/create-users systemd/git-as-owner systemd/launch
+  DESTINATION lib/vxenstored)
+install(FILES tools/packaging/host.sh DESTINATION lib/vxenstored)
 install(FILES systemd/vxenstored.sysusers.conf DESTINATION lib/sysusers.d RENAME vxenstored.conf)
 install(FILES systemd/vxenstored.tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME vxenstored.conf)
 

@@ -184,6 +184,25 @@ groups:
             etcd rejects writes, so VMs that need a lock cannot start. `vxs status` shows the
             details and the remedy.
 
+      - alert: XenstoreVmFailed
+        expr: vxenstored_problem{problem="vm-failed"} == 1
+        labels: {severity: warning}
+        annotations:
+          summary: VM {{ $labels.name }} on {{ $labels.instance }} has failed ({{ $labels.kind }})
+          description: >-
+            It crashed, or failed to start. On that host, `vxs why {{ $labels.name }}` shows the
+            cause. If the VM has been started again, `vxs status` names the instance that failed.
+
+      - alert: XenstoreChangeNotApplied
+        expr: vxenstored_problem{problem="change-not-applied"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: vxenstored on {{ $labels.instance }} does not run what is installed
+          description: >-
+            A changed setting or an upgrade is not in force, or another daemon will start at boot.
+            `vxs status` shows which, and the remedy.
+
       - alert: XenstoreGuestRingsUnserved
         expr: vxenstored_problem{problem="guest-rings-unserved"} == 1
         for: 1m

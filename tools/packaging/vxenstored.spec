@@ -103,12 +103,18 @@ tools/packaging/linked-in %{built} %{buildroot}%{_datadir}/doc/vxenstored/linked
 
 %post
 %{_prefix}/lib/vxenstored/create-users || :
+mkdir -p /etc/vxenstored
+if [ -d /run/systemd/system ]; then
+  systemctl daemon-reload && systemctl try-restart vxenstored-exporter.service vxenstored-web.service || :
+fi
 
 %preun
 # If the daemon cannot be replaced now, it keeps running until the next boot. It holds its binaries
 # open, so they can be removed.
 if [ "$1" = 0 ]; then
   vxenstored-disable || vxenstored-disable --next-boot || :
+  [ ! -d /run/systemd/system ] ||
+    systemctl stop vxenstored-exporter.service vxenstored-web.service vxenstored-archive.timer || :
 fi
 
 %postun

@@ -80,6 +80,7 @@ vxs_library(vxs_tool
     health/health_snapshot.cc
     health/history_reach.cc
     health/metrics_text.cc
+    health/pending_changes.cc
     health/problems.cc
     health/process_usage.cc
     health/restart_advice.cc
@@ -112,6 +113,7 @@ vxs_library(vxs_diagnosis
     diagnosis/model/silence.cc
     diagnosis/model/vm_rules.cc
     diagnosis/explanation.cc
+    diagnosis/failed_vms.cc
     diagnosis/instance_finder.cc
     diagnosis/instance_format.cc
     diagnosis/instance_linker.cc

@@ -6,6 +6,7 @@
 #include "store/base/result.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/diagnosis/failed_vms.hh"
 #include "tools/vxs/health/health_snapshot.hh"
 #include "tools/vxs/health/metrics_text.hh"
 #include "tools/vxs/output/busy_notice.hh"
@@ -19,6 +20,12 @@ struct MetricsOptions {
   std::string listen;  ///< address on which to serve HTTP
 };
 
+Result<HealthSnapshot> scrape(const CommonOptions& common) {
+  HealthSnapshot health = VXS_TRY(take_health_snapshot(common, client::Publish::kNo));
+  health.failed_vms = find_failed_vms(health, client::Publish::kNo);
+  return health;
+}
+
 int run(Context& context, const MetricsOptions& options) {
   if (!options.listen.empty()) {
     // Fail at startup rather than at every scrape.
@@ -29,13 +36,13 @@ int run(Context& context, const MetricsOptions& options) {
     }
     cancel_busy_notice();
     const auto render = [&context] {
-      const auto health = take_health_snapshot(context.common, client::Publish::kNo);
+      const auto health = scrape(context.common);
       if (!health) print_error(health.error());
       return health ? format_metrics(*health) : std::string();
     };
     return report(context, web::serve_metrics(options.listen, render).error());
   }
-  const auto health = take_health_snapshot(context.common, client::Publish::kNo);
+  const auto health = scrape(context.common);
   if (!health) return report(context, health.error());
   for (const Error& denied : health->permission_errors) print_error(denied);
   context.out.write(format_metrics(*health));

@@ -21,6 +21,7 @@
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/ha_member.hh"
+#include "tools/vxs/diagnosis/failed_vms.hh"
 #include "tools/vxs/health/health_snapshot.hh"
 #include "tools/vxs/health/problems.hh"
 #include "tools/vxs/output/display.hh"
@@ -417,8 +418,9 @@ int run(Context& context, const StatusOptions& options) {
         options.history ? print_history_status(context) : print_repository_status(context, options);
     return printed ? kExitOk : report(context, printed.error());
   }
-  const auto health = take_health_snapshot(context.common, client::Publish::kYes);
+  auto health = take_health_snapshot(context.common, client::Publish::kYes);
   if (!health) return report(context, health.error());
+  health->failed_vms = find_failed_vms(*health, client::Publish::kYes);
   const auto& daemon = health->daemon;
   const auto history = inspect_history(*health).map_error(with_permission_hint);
   const auto problems = find_all_problems(context.common, *health);

@@ -16,6 +16,7 @@
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/history_sync.hh"
+#include "tools/vxs/context/open_history.hh"
 #include "tools/vxs/conversion/log_files.hh"
 #include "tools/vxs/conversion/running_daemon.hh"
 #include "tools/vxs/output/permission.hh"
@@ -47,20 +48,6 @@ std::string describe_report(const reader::Repository& repository) {
   const bool has_coverage = head->message.marker == store::kReportEndMarker;
   return fmt::format("this report covers {}; private text is replaced",
                      has_coverage ? head->message.reason : "part of a history");
-}
-
-void tune_libgit2() {
-  // libgit2's SHA-1 is too slow for a walk over 100,000 commits. See Repository::object().
-  git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0);
-  // Consecutive commits share nearly all their objects, but libgit2 does not cache blobs by
-  // default.
-  constexpr std::size_t kMaxCachedObjectBytes = 16 << 10;
-  constexpr ssize_t kCacheBytes = 32 << 20;
-  git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_BLOB, kMaxCachedObjectBytes);
-  git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_TREE, kMaxCachedObjectBytes);
-  git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kCacheBytes);
-  // Each week adds a pack, and libgit2 would keep a descriptor for each one.
-  git_libgit2_opts(GIT_OPT_SET_MWINDOW_FILE_LIMIT, std::size_t{512});
 }
 
 /// How the history relates to the present.
@@ -156,6 +143,20 @@ void report_origin(const Context& context, const reader::Repository& repository)
 
 }  // namespace
 
+void tune_libgit2() {
+  // libgit2's SHA-1 is too slow for a walk over 100,000 commits. See Repository::object().
+  git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0);
+  // Consecutive commits share nearly all their objects, but libgit2 does not cache blobs by
+  // default.
+  constexpr std::size_t kMaxCachedObjectBytes = 16 << 10;
+  constexpr ssize_t kCacheBytes = 32 << 20;
+  git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_BLOB, kMaxCachedObjectBytes);
+  git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_TREE, kMaxCachedObjectBytes);
+  git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kCacheBytes);
+  // Each week adds a pack, and libgit2 would keep a descriptor for each one.
+  git_libgit2_opts(GIT_OPT_SET_MWINDOW_FILE_LIMIT, std::size_t{512});
+}
+
 Result<reader::Repository> open_repository(const std::string& path,
                                            reader::Repository::Index index) {
   constexpr const char* kHint =
@@ -228,6 +229,11 @@ Result<reader::Repository> open_history_for_update(const Context& context) {
     return rejected("cannot use a report: this command makes changes");
   repository->require_exact_times();
   return repository;
+}
+
+Result<reader::Repository> open_published_history(const std::string& path) {
+  tune_libgit2();
+  return open_repository(path, reader::Repository::Index::kTrusted);
 }
 
 }  // namespace vxs::tools

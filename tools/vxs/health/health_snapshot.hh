@@ -18,6 +18,7 @@
 #include "store/history/format/missing_periods.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/health/history_reach.hh"
+#include "tools/vxs/health/pending_changes.hh"
 #include "tools/vxs/health/restart_advice.hh"
 #include "tools/vxs/health/usage_format.hh"
 
@@ -34,6 +35,15 @@ struct OverQuotaDomain {
       exceeded_resources;  ///< the resources whose quotas it exceeded
   /// Returns "web1 (dom7)", or "dom7" if the domain has no name.
   [[nodiscard]] std::string label() const;
+};
+
+/// A VM whose start has failed, or that has crashed.
+struct FailedVm {
+  std::string name;       ///< The toolstack's name for it, or "dom7". Not escaped.
+  std::string operand;    ///< Names the instance in a command: "dom7@161".
+  std::string_view kind;  ///< The name of a diagnosis::Cause.
+  bool has_crashed = false;
+  std::int64_t time_us = 0;
 };
 
 struct FileTotals {
@@ -53,6 +63,8 @@ struct HealthSnapshot {
   std::optional<client::ReplicatorStatus> replicator;  ///< nullopt if no replicator is running
   std::optional<client::PoolStatus> pool;              ///< nullopt if this host is not in a pool
   std::vector<OverQuotaDomain> over_quota_domains;     ///< most recent first, at most 20
+  std::vector<PendingChange> pending_changes;
+  Result<std::vector<FailedVm>> failed_vms;  ///< Set by the caller; see find_failed_vms().
   process::CrashRecord crashes;
   process::CrashRecord disconnects;  ///< empty for an HA store, whose clients expect to reconnect
   process::CrashRecord losses;

@@ -10,6 +10,7 @@
 #include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
 #include "store/base/version.hh"
+#include "store/history/format/message_parts.hh"
 #include "store/history/reader/revision.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/suggested_command.hh"
@@ -23,6 +24,8 @@ using client::RingState;
 constexpr double kMaxReplicationLagSeconds = 60;
 constexpr double kMaxHistoryLagSeconds = 60;
 constexpr double kDiskWarningDays = 90;
+/// Any further failed VMs share one time series without labels.
+constexpr std::ptrdiff_t kMaxFailedVmSeries = 1000;
 
 std::string format_time_to_second(std::int64_t time_us) {
   return reader::format_local_time(time_us / 1'000'000 * 1'000'000);
@@ -62,6 +65,9 @@ class ProblemFinder {
     check_replicator();
     if (health_.pool) add_pool_problems(*health_.pool);
     check_guest_quotas();
+    check_failed_vms();
+    for (const auto& [message, advice] : health_.pending_changes)
+      add("change-not-applied", message, advice);
     std::ranges::stable_sort(problems_, {},
                              [](const Problem& problem) { return problem.kind.severity; });
     return std::move(problems_);
@@ -615,6 +621,23 @@ class ProblemFinder {
           fmt::format("Run 'vxs quota {}' to see its usage.", domain.domid), last_us);
       problems_.back().labels = {
           {"domid", std::to_string(domain.domid)}, {"name", domain.name}, {"quota", latest.name}};
+    }
+  }
+
+  void check_failed_vms() {
+    if (!health_.failed_vms) {
+      return add("status-incomplete",
+                 "Cannot check for failed VMs: " + health_.failed_vms.error().message + '.',
+                 "Run 'vxs vms --failed'.");
+    }
+    for (const FailedVm& vm : *health_.failed_vms) {
+      add("vm-failed",
+          fmt::format("{} {} at {} ({}).", store::format_vm_name(vm.name),
+                      vm.has_crashed ? "crashed" : "failed to start",
+                      format_time_to_second(vm.time_us), vm.kind),
+          fmt::format("Run 'vxs why {}' to see the cause.", vm.operand), vm.time_us);
+      if (&vm - health_.failed_vms->data() < kMaxFailedVmSeries)
+        problems_.back().labels = {{"name", vm.name}, {"kind", std::string(vm.kind)}};
     }
   }
 

@@ -13,7 +13,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-SCRIPT = Path(__file__).resolve().parents[4] / "tools/packaging/vxenstored-enable"
+SOURCE = Path(__file__).resolve().parents[4]
 DROP_IN = "etc/vxenstored/vxenstored.d/00-enable.toml"
 SETTINGS = "etc/sysconfig/xencommons"
 DUMP = "run/xenstored/state_dump"
@@ -27,9 +27,10 @@ class Host(unittest.TestCase):
 
     def setUp(self):
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
-        script = self.relocate(SCRIPT.read_text())
-        for name in "vxenstored-enable", DISABLE, "launch":
-            self.write(name, script)
+        for name, source in {"vxenstored-enable": "tools/packaging/vxenstored-enable",
+                             DISABLE: "tools/packaging/vxenstored-disable", "launch": "systemd/launch",
+                             "usr/lib/vxenstored/host.sh": "tools/packaging/host.sh"}.items():
+            self.write(name, self.relocate((SOURCE / source).read_text()))
         self.write("sys/hypervisor/version/major", "4\n")
         self.write("sys/hypervisor/version/minor", "20\n")
         self.write("proc/xen/capabilities", "control_d\n")
@@ -282,6 +283,54 @@ class DebianHost(Host):
         self.assertIn(self.ALL_OURS, self.run_script(status=1))
         self.program("swap", "rm running")
         self.assertIn("no daemon is responding, and vxenstored will start at boot", self.run_script(status=1))
+
+    def test_dry_run_prints_the_plan_and_changes_nothing(self):
+        self.install_source()
+        for name, plan in (("vxenstored-enable", "would replace C xenstored with /usr/sbin/vxenstored"),
+                           (DISABLE, "would replace vxenstored with /usr/local/sbin/xenstored")):
+            before = self.snapshot()
+            output = self.run_script("--dry-run", name=name)
+            self.assertIn(plan, output)
+            self.assertIn("would change /etc/default/xencommons\n", output)
+            self.assertEqual(self.snapshot(), before)
+            self.assertEqual(self.run_script("--other-daemon", name="launch"),
+                             "" if name == DISABLE else "/usr/local/sbin/xenstored\n")
+            self.assertRegex(self.run_script(name=name), "is running,? and .*will start at boot")
+
+    def test_refuses_settings_that_cut_off_the_clients(self):
+        self.install_source()
+        for setting, reason in ("socket = /other", "the clients use"), ("xen = off", "guests would lose"):
+            self.program("usr/sbin/vxenstored", f"echo 'file:1: {setting}'")
+            for arguments in [], ["--dry-run"]:
+                self.expect_refusal(reason, self.ALL_C, *arguments)
+
+    def test_refuses_a_c_xenstored_that_does_not_load(self):
+        self.install_source()
+        self.run_script()
+        self.program("usr/local/sbin/xenstored", "echo no libxengnttab >&2; exit 127")
+        self.expect_refusal("does not run: no libxengnttab", self.ALL_OURS, name=DISABLE)
+        self.write("usr/local/sbin/xenstored", "")
+        self.expect_refusal("is empty", self.ALL_OURS, "--dry-run", name=DISABLE)
+
+    def test_names_the_domain_that_blocks_oxenstored(self):
+        self.install_source(default="oxenstored")
+        self.program("swap", """case $3 in 3) : >expired ;; esac
+            if [ -e expired ]; then echo 'D47: 0 tx'; else echo BUSY; fi; exit 3""")
+        self.assertIn("oxenstored is waiting for domain 47", self.run_script(status=1))
+
+    def test_interruption_withdraws_the_request(self):
+        self.install_source(default="oxenstored")
+        self.program("swap", 'case $3 in 0) rm pending ;; *) : >pending; kill "$(cat script-pid)"; exit 3 ;; esac')
+        self.write("traced", "echo $$ >script-pid; . ./vxenstored-enable")
+        self.assertIn("interrupted\ntraced: oxenstored is running", self.run_script(name="traced", status=1))
+        self.assertFalse((self.root / "pending").exists())
+
+    def test_reload_fails_if_the_loaded_file_was_deleted(self):
+        self.install_source()
+        self.program("bin/vxs", """echo '{"config_main_file":"/etc/main.toml"}'""")
+        self.assertIn("/etc/main.toml was deleted", self.run_script("--check-config", name="launch", status=1))
+        self.write("etc/main.toml", "")
+        self.run_script("--check-config", name="launch")
 
     def test_refuses_without_xen(self):
         daemons = "no daemon is responding, and "

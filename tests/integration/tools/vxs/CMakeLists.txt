@@ -127,6 +127,10 @@ vxs_add_test(backup
   PYTHON backup_test.py
   RUNS simulated_host vxs)
 
+vxs_add_test(announcements
+  PYTHON announcements_test.py
+  RUNS simulated_host)
+
 vxs_add_test(leftovers
   PYTHON leftovers_test.py
   RUNS simulated_host)

@@ -158,6 +158,23 @@ std::vector<Scenario> scenarios() {
       {"down",
        host_with({}, [](HealthSnapshot& health) { health.daemon = vxs::io_error("no reply"); }),
        {"daemon-down"}},
+      {"failed VMs",
+       host_with({},
+                 [](HealthSnapshot& health) {
+                   health.failed_vms = std::vector<tools::FailedVm>{
+                       {"web", "dom7@1", "guest_crashed", true, kNowUs},
+                       {"a\"b\n", "dom8@2", "hotplug_error", false, kNowUs}};
+                 }),
+       {"vm-failed"}},
+      {"unreadable history",
+       host_with({}, [](HealthSnapshot& health) { health.failed_vms = vxs::io_error("damaged"); }),
+       {"status-incomplete"}},
+      {"pending change",
+       host_with({},
+                 [](HealthSnapshot& health) {
+                   health.pending_changes = {{"a", "b"}};
+                 }),
+       {"change-not-applied"}},
       {"crash", crashed_at(kOldestRecentUs), {"daemon-crashed"}},
       {"crash loop", crashed_at(kNowUs, true), {"daemon-down", "daemon-crashed"}},
       {"old crash", crashed_at(kTooOldUs)},

@@ -27,7 +27,7 @@ class DropIn : public ConfigTest {
 };
 
 TEST_F(DropIn, OverridesMainFileInLexicalOrder) {
-  write_file("[quota]\nnodes = 1\nwatches = 1\ntransactions = 1\n");
+  write_file("[quota]\nnodes = 8\nwatches = 1\ntransactions = 1\n");
   write_file("quota.nodes = 9\n", "test.d/9.toml");
   write_file("[quota]\nnodes = 10\nwatches = 10\n", "test.d/10.toml");
   const Config config = parse_valid({});
@@ -35,6 +35,16 @@ TEST_F(DropIn, OverridesMainFileInLexicalOrder) {
   EXPECT_EQ(config.quotas[Quota::kWatches], 10U);
   EXPECT_EQ(config.quotas[Quota::kTransactions], 1U);
   EXPECT_EQ(parse_valid({"-E", "5"}).quotas[Quota::kNodes], 5U);
+}
+
+TEST_F(DropIn, EveryFileOverridesTheGeneratedOne) {
+  write_file("[quota]\nnodes = 30\nwatches = 30\ntransactions = 30\n", "test.d/00-enable.toml");
+  write_file("quota.nodes = 20\n");
+  write_file("quota.watches = 10\n", "test.d/00-a.toml");
+  const Config config = parse_valid({});
+  EXPECT_EQ(config.quotas[Quota::kNodes], 20U);
+  EXPECT_EQ(config.quotas[Quota::kWatches], 10U);
+  EXPECT_EQ(config.quotas[Quota::kTransactions], 30U);
 }
 
 TEST_F(DropIn, AppliesWithoutMainFileButNotToAnotherFile) {

@@ -50,8 +50,8 @@ TEST_F(File, AppliesEveryKey) {
       "xen = 'off'\nkeep-orphans = true\nlarge-directory-replies = true\njournal-max-size = "
       "'300M'\n"
       "[trace]\nfile = '/t'\ncontrol = ['+acc', '-obj']\n"
-      "[quota]\nnodes = 1\nwatches = 2\noutstanding = 3\nmemory = 4\ntransactions = 5\n"
-      "transaction-nodes = 6\nnode-permissions = 7\npath-max = 8\nnode-size = 9\n"
+      "[quota]\nnodes = 11\nwatches = 2\noutstanding = 3\nmemory = 40000\ntransactions = 5\n"
+      "transaction-nodes = 6\nnode-permissions = 7\npath-max = 80\nnode-size = 90\n"
       "transaction-requests = 12\n"
       "[quota-soft]\nmemory = 10\n[timeout]\nwatch-event = '11s'\n");
   const Config config = parse_valid({"--config", file});
@@ -70,7 +70,7 @@ TEST_F(File, AppliesEveryKey) {
   EXPECT_EQ(config.journal_max_bytes, 300ULL << 20);
   EXPECT_EQ(config.trace_file, "/t");
   EXPECT_THAT(config.trace_control, ElementsAre("+acc", "-obj"));
-  const std::array<std::uint32_t, kQuotaCount> quotas{1, 2, 3, 4, 5, 6, 7, 8, 9, 12, 10};
+  const std::array<std::uint32_t, kQuotaCount> quotas{11, 2, 3, 40000, 5, 6, 7, 80, 90, 12, 10};
   EXPECT_EQ(config.quotas.values, quotas);
   EXPECT_EQ(config.watch_event_timeout, std::chrono::seconds(11));
 }
@@ -244,7 +244,7 @@ TEST_F(File, UnknownKeySuggestsClosestMatch) {
 TEST_F(File, UnknownKeysAreErrorsWithFileAndLine) {
   EXPECT_EQ(file_error("history = true\nhistroy = true\n"),
             ":2: unknown key 'histroy'; did you mean 'history'?");
-  EXPECT_EQ(file_error("[quota]\nnodes = 1\n\nsheep = 2\n"), ":4: unknown key 'quota.sheep'");
+  EXPECT_EQ(file_error("[quota]\nnodes = 10\n\nsheep = 2\n"), ":4: unknown key 'quota.sheep'");
   EXPECT_EQ(file_error("[quota]\nsoft-memory = 2\n"),
             ":2: unknown key 'quota.soft-memory'; did you mean 'quota.memory'?");
   EXPECT_EQ(file_error("[quota-soft]\nnodes = 2\n"),
@@ -296,11 +296,18 @@ TEST_F(File, RejectsUnreadableFile) {
   EXPECT_THAT(parse_error({"--config", dir_.path()}), HasSubstr("cannot read "));
 }
 
+TEST_F(File, RejectsQuotasThatNoGuestCanWorkWith) {
+  for (const std::string setting :
+       {"memory = 16", "memory = 16384", "nodes = 1", "node-size = 4", "path-max = 1"})
+    EXPECT_THAT(file_error("[quota]\n" + setting + "\n"), HasSubstr("which every guest needs"));
+  EXPECT_EQ(parse_valid({"--config", write_file("quota.memory = 0\n")}).quotas[Quota::kMemory], 0U);
+}
+
 TEST_F(File, ReloadKeepsCommandLineOverrides) {
-  const std::vector<std::string> line{"--config", write_file("[quota]\nnodes = 1\nwatches = 1\n"),
+  const std::vector<std::string> line{"--config", write_file("[quota]\nnodes = 10\nwatches = 1\n"),
                                       "-E", "50"};
   const Config before = parse_valid(line);
-  (void)write_file("[quota]\nnodes = 2\nwatches = 2\n");
+  (void)write_file("[quota]\nnodes = 20\nwatches = 2\n");
   const auto after = reload(line, before);
   ASSERT_TRUE(after) << after.error().message;
   EXPECT_EQ(after->quotas[Quota::kNodes], 50U);
@@ -315,11 +322,11 @@ TEST_F(File, ReloadKeepsCommandLineOverrides) {
 TEST_F(File, ReloadAcceptsNewDefaultFileButRejectsRemovedOne) {
   const Config initial = parse_valid({});
   EXPECT_TRUE(initial.files.empty());
-  environment_.default_config_file = write_file("[quota]\nnodes = 2\n");
+  environment_.default_config_file = write_file("[quota]\nnodes = 20\n");
   const auto created = reload({}, initial);
   ASSERT_TRUE(created) << created.error().message;
   EXPECT_EQ(created->config_file, environment_.default_config_file);
-  EXPECT_EQ(created->quotas[Quota::kNodes], 2U);
+  EXPECT_EQ(created->quotas[Quota::kNodes], 20U);
   std::filesystem::remove(environment_.default_config_file);
   const auto removed = reload({}, *created);
   ASSERT_FALSE(removed);
