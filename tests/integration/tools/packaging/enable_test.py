@@ -318,12 +318,11 @@ class DebianHost(Host):
             if [ -e expired ]; then echo 'D47: 0 tx'; else echo BUSY; fi; exit 3""")
         self.assertIn("oxenstored is waiting for domain 47", self.run_script(status=1))
 
-    def test_interruption_withdraws_the_request(self):
+    def test_interruption_awaits_the_outcome_of_the_request(self):
         self.install_source(default="oxenstored")
-        self.program("swap", 'case $3 in 0) rm pending ;; *) : >pending; kill "$(cat script-pid)"; exit 3 ;; esac')
+        self.program("swap", 'kill $$ "$(cat script-pid)"; echo "$1" >running')
         self.write("traced", "echo $$ >script-pid; . ./vxenstored-enable")
-        self.assertIn("interrupted\ntraced: oxenstored is running", self.run_script(name="traced", status=1))
-        self.assertFalse((self.root / "pending").exists())
+        self.assertIn("interrupted\ntraced: vxenstored is running", self.run_script(name="traced", status=1))
 
     def test_reload_fails_if_the_loaded_file_was_deleted(self):
         self.install_source()
