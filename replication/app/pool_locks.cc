@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdio>
 #include <ctime>
 
 #include "daemon/client/pool_queries.hh"
@@ -228,6 +229,7 @@ int run(Context& context, const LocksOptions& options) {
     }
     if (has_two_writers(*holders)) problems.push_back("disk " + disk + " has several writers");
   }
+  (void)std::fflush(stdout);  // The notes refer to the table, also in a pipe.
   for (const Error& note : notes) context.report_error(kExitOk, note);
   for (const std::string& problem : problems) context.report_error(kExitRefused, problem);
   if (!current) return context.report_error(kExitUnavailable, current.error());

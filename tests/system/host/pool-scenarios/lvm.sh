@@ -55,7 +55,8 @@ store write "/local/domain/$(domid spare)/data/ping" '!dd if=/dev/zero of=/dev/x
 check 'its write is stuck' within 30 grep -qE ' [1-9][0-9]*$' "$counters"
 # libxl kills the hotplug script after 40 s, and reports that as an error.
 xl destroy spare >/run/destroy.log 2>&1 || true
-check 'the lock outlasts the domain' within 30 prints 'spare host-a draining .*in flight' vxs pool locks
+check 'the lock outlasts the domain' within 30 prints 'spare host-a draining' vxs pool locks
+check 'the list says why' prints 'spare on host-a, whose last writes may still be in flight' vxs pool locks
 
 #: on host-b
 # This host's configuration uses the volume directly, so the disk has another identity here.

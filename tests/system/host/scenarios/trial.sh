@@ -70,7 +70,8 @@ for step in 3 4; do
   daemon=$(daemon_pid)
   follow $step
   check 'the daemon was replaced' restarted_since "$daemon"
-  check 'the crash is the only problem' equal "$(vxs status | grep -c '^!')" 1
+  check 'the crash and the next boot are the only problems' equal \
+    "$(vxs status --json | grep -o '"problem":"[^"]*' | sed 's/.*"//' | xargs)" 'daemon-crashed change-not-applied'
 done
 check 'test1 has shut down' within 60 not domid test1
 follow 5
