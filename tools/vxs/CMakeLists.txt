@@ -112,6 +112,7 @@ vxs_library(vxs_diagnosis
     diagnosis/model/refusals.cc
     diagnosis/model/silence.cc
     diagnosis/model/vm_rules.cc
+    diagnosis/duplicates.cc
     diagnosis/explanation.cc
     diagnosis/failed_vms.cc
     diagnosis/instance_finder.cc
@@ -119,6 +120,7 @@ vxs_library(vxs_diagnosis
     diagnosis/instance_linker.cc
     diagnosis/instance_reader.cc
     diagnosis/investigator.cc
+    diagnosis/live_tree.cc
     diagnosis/orphans.cc
     diagnosis/shared_disks.cc
     pool/itinerary.cc

@@ -225,6 +225,9 @@ TEST(ReplicateOptions, AcceptsEveryKeyOfTheExampleFile) {
   std::string example = support::contents(std::string(std::getenv("VXS_SOURCE_DIR")) +
                                           "/docs/vxenstored.toml.example");
   example.erase(0, example.find("\n[replication]"));
+  // The files of the certificates must exist.
+  example = std::regex_replace(example, std::regex("/etc/vxenstored/[a-z-]+\\.(pem|key)"),
+                               dir.path() + "/toml");
   std::ofstream(dir.path() + "/toml")
       << std::regex_replace(example, std::regex("\n#([a-z])"), "\n$1");
   const CompletedProcess check =

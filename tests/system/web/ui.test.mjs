@@ -388,6 +388,9 @@ test('the histogram selects a time range with the mouse and the keyboard', () =>
 test('the timeline zooms to a VM, and dragging pans it', () =>
   onPage('#/timeline?vm=bridge1', async () => {
     await page.getByText('Zoom the timeline to this VM').click();
+    await page.waitForURL(() => urlFields().since);
+    await page.locator('main[aria-busy=false]').waitFor();
+    await waitForFrames(page);
     const bar = page.locator('.lane.vm', { hasText: 'bridge1' }).locator('.bar');
     const before = await bar.boundingBox();
     assert.ok(before.width > 600, `a start of about one second is ${before.width} px wide`);

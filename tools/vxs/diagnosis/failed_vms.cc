@@ -161,6 +161,8 @@ const diagnosis::Finding* announced_finding(const Diagnosis& result) {
     case Cause::kUnplugTimeout:
     case Cause::kNodesRemoved:
     case Cause::kDiskShared:
+    case Cause::kDuplicateMac:
+    case Cause::kDuplicateUuid:
     case Cause::kShutdownIgnored:
     case Cause::kShutdownStalled:
     case Cause::kRingDisabled:

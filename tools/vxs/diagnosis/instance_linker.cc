@@ -89,8 +89,9 @@ Result<std::optional<Instance>> InstanceLinker::diagnose(const InstanceLocation&
   const bool seeks_loop = is_linkable && depth_ >= Depth::kLoop && may_be_in_loop(vm);
   if (seeks_loop || (is_linkable && depth_ == Depth::kContext))
     VXS_TRY(link_earlier_runs(instance, recorded.history));
-  recorded.history.shared_disks = VXS_TRY(shared_disks(vm));
-  if (recorded.history.previous_run || !recorded.history.shared_disks.empty() || !inherited.empty())
+  VXS_TRY(compare_with_live_vms(vm, recorded.history));
+  if (recorded.history.previous_run || !recorded.history.shared_disks.empty() ||
+      !recorded.history.duplicates.empty() || !inherited.empty())
     instance.diagnosis = diagnosis::diagnose(recorded.history, inherited);
   VXS_TRY(excuse_if_stub_domain(instance));
   for (const DomId domid : recorded.partly_read_domains) {
@@ -199,13 +200,18 @@ Result<std::optional<InstanceLinker::Predecessor>> InstanceLinker::find_predeces
   return Predecessor{found->diagnosis.as_earlier_run(), found->commits.front()};
 }
 
-Result<std::vector<diagnosis::SharedDisk>> InstanceLinker::shared_disks(const Lifecycle& vm) {
+Result<void> InstanceLinker::compare_with_live_vms(const Lifecycle& vm,
+                                                   diagnosis::InstanceHistory& history) {
   if (vm.cutoff.kind != diagnosis::Cutoff::Kind::kOpen || vm.is_partial) return {};
-  if (!disk_finder_) {
+  if (!disk_finder_ || !duplicate_finder_) {
     const auto head = VXS_TRY(reader::read_commit_head(repository_, head_));
-    disk_finder_.emplace(reader::TreeView(repository_, head.tree));
+    const reader::TreeView tree(repository_, head.tree);
+    disk_finder_.emplace(tree);
+    duplicate_finder_.emplace(tree);
   }
-  return disk_finder_->find(vm);
+  history.shared_disks = VXS_TRY(disk_finder_->find(vm));
+  history.duplicates = VXS_TRY(duplicate_finder_->find(vm));
+  return {};
 }
 
 Result<void> InstanceLinker::link_earlier_runs(const Instance& instance,

@@ -12,6 +12,7 @@
 #include "store/base/result.hh"
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/repository.hh"
+#include "tools/vxs/diagnosis/duplicates.hh"
 #include "tools/vxs/diagnosis/instance_finder.hh"
 #include "tools/vxs/diagnosis/instance_reader.hh"
 #include "tools/vxs/diagnosis/model/diagnosis.hh"
@@ -61,8 +62,9 @@ class InstanceLinker {
   [[nodiscard]] Result<std::optional<Predecessor>> find_predecessor(const diagnosis::Lifecycle& vm,
                                                                     const InstanceCommit& start,
                                                                     bool is_recent) const;
-  [[nodiscard]] Result<std::vector<diagnosis::SharedDisk>> shared_disks(
-      const diagnosis::Lifecycle& vm);
+  /// Sets `history.shared_disks` and `history.duplicates`.
+  [[nodiscard]] Result<void> compare_with_live_vms(const diagnosis::Lifecycle& vm,
+                                                   diagnosis::InstanceHistory& history);
   /// Sets `history.previous_run` and `history.short_runs`.
   [[nodiscard]] Result<void> link_earlier_runs(const Instance& instance,
                                                diagnosis::InstanceHistory& history);
@@ -74,6 +76,7 @@ class InstanceLinker {
   std::int64_t now_us_;
   Depth depth_;
   std::optional<SharedDiskFinder> disk_finder_;
+  std::optional<DuplicateFinder> duplicate_finder_;
   /// By the name and first commit of the successor.
   std::map<std::pair<std::string, Seq>, std::optional<Predecessor>> predecessors_;
   /// Of the oldest instance of each domid so far. A stub domain is created just after its guest.

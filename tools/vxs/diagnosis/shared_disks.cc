@@ -4,26 +4,15 @@
 
 #include <algorithm>
 
-#include "store/history/format/domain_file.hh"
-#include "store/history/format/placeholders.hh"
 #include "store/history/reader/vm.hh"
 #include "store/xen/device.hh"
 #include "store/xen/paths.hh"
+#include "tools/vxs/diagnosis/live_tree.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 
 namespace vxs::tools {
 
 namespace reader = store::reader;
-
-Result<std::string> SharedDiskFinder::read(const store::ObjectId& directory,
-                                           std::string_view path) const {
-  const auto node = VXS_TRY(reader::TreeView(tree_.repository(), directory).find(path));
-  if (!node) return std::string();
-  bool is_omitted = false;
-  std::string value = VXS_TRY(tree_.value(*node, &is_omitted));
-  if (is_omitted || value.find(store::kRedacted) != std::string::npos) value.clear();
-  return value;
-}
 
 Result<std::optional<SharedDiskFinder::Disk>> SharedDiskFinder::read_disk(
     const std::string& path, const store::ObjectId& backend) const {
@@ -36,17 +25,17 @@ Result<std::optional<SharedDiskFinder::Disk>> SharedDiskFinder::read_disk(
     // A driver domain can write its backends, so use the toolstack's own record of the device.
     const std::string xenops_link = fmt::format(
         "{}/{}vbd/{}/backend", xen::xenops_path(*role.domid), xen::kFrontendPrefix, role.device_id);
-    if (VXS_TRY(read(tree_.root(), xenops_link)) != path) {
+    if (VXS_TRY(read_whole_value(tree_, tree_.root(), xenops_link)) != path) {
       const auto record = VXS_TRY(
           tree_.find(xen::libxl_device_path(*role.domid, role.device_class, role.device_id)));
       if (!record || record->kind != reader::HistoryNode::Kind::kDirectory) return std::nullopt;
       settings = record->id;
-      if (VXS_TRY(read(settings, "/backend")) != path) return std::nullopt;
+      if (VXS_TRY(read_whole_value(tree_, settings, "/backend")) != path) return std::nullopt;
     }
   } else if (is_blkback) {
-    number = VXS_TRY(read(backend, "/physical-device"));
+    number = VXS_TRY(read_whole_value(tree_, backend, "/physical-device"));
   }
-  const std::string params = VXS_TRY(read(settings, "/params"));
+  const std::string params = VXS_TRY(read_whole_value(tree_, settings, "/params"));
   return Disk{.domid = *role.domid,
               .id = std::string(role.device_id),
               .is_blkback = is_blkback,
@@ -77,26 +66,14 @@ Result<std::vector<SharedDiskFinder::Disk>> SharedDiskFinder::read_disks(DomId h
 }
 
 Result<bool> SharedDiskFinder::is_writable(const Disk& disk) const {
-  if (VXS_TRY(read(disk.settings, "/mode")) != "w") return false;  // "w!" permits sharing.
-  const std::string state = VXS_TRY(read(disk.backend, "/state"));
+  if (VXS_TRY(read_whole_value(tree_, disk.settings, "/mode")) != "w")
+    return false;  // "w!" permits sharing.
+  const std::string state = VXS_TRY(read_whole_value(tree_, disk.backend, "/state"));
   if (state == "4" || state == "5") return true;
   // Until then, the script or QEMU may still refuse the disk.
-  const std::string number = VXS_TRY(read(disk.backend, "/physical-device"));
-  const std::string online = VXS_TRY(read(disk.backend, "/online"));
+  const std::string number = VXS_TRY(read_whole_value(tree_, disk.backend, "/physical-device"));
+  const std::string online = VXS_TRY(read_whole_value(tree_, disk.backend, "/online"));
   return (disk.is_blkback ? !number.empty() : state == "2") && online == "1";
-}
-
-Result<bool> SharedDiskFinder::can_write(DomId domid) const {
-  // dom0 and stub domains attach a disk on behalf of its guest.
-  const std::string target = VXS_TRY(read(tree_.root(), xen::domain_path(domid, "target")));
-  if (domid == 0 || !target.empty()) return false;
-  // Only one side of a migration runs at a time.
-  const std::string name = VXS_TRY(read(tree_.root(), xen::domain_path(domid, "name")));
-  if (diagnosis::migration_of_name(name) != diagnosis::Migration::kNone ||
-      reader::vm_identity_in(tree_, domid).migration != reader::VmIdentity::Migration::kNone)
-    return false;
-  const std::string file = VXS_TRY(tree_.read_file(store::domain_file_path(domid)));
-  return file.empty() ? !name.empty() : store::domain_file_value(file, "shutdown").empty();
 }
 
 Result<std::vector<diagnosis::SharedDisk>> SharedDiskFinder::find(const diagnosis::Lifecycle& vm) {
@@ -123,8 +100,8 @@ Result<std::vector<diagnosis::SharedDisk>> SharedDiskFinder::find(const diagnosi
           (!disk.device_number.empty() && disk.device_number == own->device_number);
       if (!is_same || disk.domid == vm.domid || disk.domid == vm.device_model.domid) continue;
       if (!VXS_TRY(is_writable(disk))) continue;
-      if (!VXS_TRY(can_write(vm.domid))) return shared;
-      if (!VXS_TRY(can_write(disk.domid)) || (!has_file(disk.domid) && has_file(vm.domid)))
+      if (!VXS_TRY(runs_as_vm(tree_, vm.domid))) return shared;
+      if (!VXS_TRY(runs_as_vm(tree_, disk.domid)) || (!has_file(disk.domid) && has_file(vm.domid)))
         continue;
       shared.push_back({device.name(), disk.domid,
                         reader::vm_label(reader::vm_name_in(tree_, disk.domid), disk.domid),

@@ -31,16 +31,11 @@ class SharedDiskFinder {
     std::string image, device_number;   ///< Empty if unknown.
   };
 
-  /// Reads `path` below the tree `directory`. Returns "" if the node is missing, or the history
-  /// lacks part of its value.
-  [[nodiscard]] Result<std::string> read(const store::ObjectId& directory,
-                                         std::string_view path) const;
   [[nodiscard]] Result<std::optional<Disk>> read_disk(const std::string& path,
                                                       const store::ObjectId& backend) const;
   /// Visits every disk of the host, so it reads only the nodes that identify an image.
   [[nodiscard]] Result<std::vector<Disk>> read_disks(DomId host) const;
   [[nodiscard]] Result<bool> is_writable(const Disk& disk) const;
-  [[nodiscard]] Result<bool> can_write(DomId domid) const;
 
   store::reader::TreeView tree_;
   std::map<DomId, std::vector<Disk>> disks_;  ///< By backend domain.

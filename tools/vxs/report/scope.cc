@@ -111,6 +111,8 @@ class ScopeSelector {
       first = std::min(first, VXS_TRY(add_domain(run.domid, run.start_seq)));
     for (const diagnosis::SharedDisk& disk : vm.shared_disks)
       VXS_TRY(add_domain(disk.other_domid, investigator_.head().seq));
+    for (const diagnosis::Duplicate& duplicate : vm.duplicates)
+      VXS_TRY(add_domain(duplicate.other_domid, investigator_.head().seq));
     const auto dependents = VXS_TRY(investigator_.dependents(instance));
     for (const Dependent& dependent : dependents)
       VXS_TRY(add_domain(dependent.domid, dependent.seq));

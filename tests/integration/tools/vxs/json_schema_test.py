@@ -143,6 +143,7 @@ class OutputTest(unittest.TestCase):
         vxs("top", "conflicts")
         vxs("top", "time")
         vxs("vms", "--names")
+        vxs("vms", "--period", "--since", "HEAD~5")
         vxs("path", "/local")
         vxs("path", "/missing")
         vxs("status", "--history")

@@ -1,4 +1,4 @@
-"""Tests zombie domains, live domains without nodes, and shared disks."""
+"""Tests zombie domains, live domains without nodes, shared disks, and copied configurations."""
 
 import json
 import os
@@ -100,6 +100,30 @@ class LeftoversTest(unittest.TestCase):
         self.assertEqual(self.sharers(), {1, 2})
         self.host.destroy_vm(self.b)  # This leaves the backend behind.
         self.assertEqual(self.sharers(), set())
+
+    def test_duplicate_mac_address_and_its_exceptions(self):
+        address = "00:16:3e:00:00:0a"
+        for guest, mac in (self.a, address.upper()), (self.b, address):
+            back = f"/local/domain/0/backend/vif/{guest.domid}/0"
+            for key, value in {"mac": mac, "bridge": "br0", "script": "vif-bridge"}.items():
+                self.host.write(f"{back}/{key}", value)
+        both, home = {1: "duplicate_mac", 2: "duplicate_mac"}, self.b.home
+        self.assertEqual(self.causes("why"), both)
+        for path, value, original in ((f"{back}/bridge", "br1", "br0"), (f"{back}/script", "vif-route", "vif-bridge"),
+                                      (f"{home}/name", "a--incoming", "b"), (f"{home}/target", 1, "")):
+            self.host.write(path, value)
+            self.assertNotIn(1, self.causes("why"), value)
+            self.host.write(path, original)
+        self.assertEqual(self.causes("why"), both)
+        for domid in 1, 2:
+            self.host.write(f"/local/domain/0/backend/vif/{domid}/0/mac", "00:16:3e:5e:6c:00")  # Qubes OS
+        self.assertEqual(self.causes("why"), {})
+
+    def test_duplicate_uuid_ends_with_the_copy(self):
+        _, copy = (self.host.start_vm(name, vm_uuid="8d3f2a10-0000-4000-8000-000000000001") for name in "cd")
+        self.assertEqual(self.causes("why"), {3: "duplicate_uuid", 4: "duplicate_uuid"})
+        self.host.destroy_vm(copy)
+        self.assertEqual(self.causes("why"), {})
 
     def test_redacted_paths_are_not_compared_but_device_numbers_are(self):
         backends = [self.attach(guest, f"rbd:db:key={guest.domid}") for guest in (self.a, self.b)]

@@ -59,7 +59,10 @@ void rank_findings(const Lifecycle& vm, std::vector<Finding>& findings) {
     const int crash_rank = is_crash(finding) ? 1 : (explains_crash(finding) ? 0 : 2);
     const bool is_teardown =
         !finding.device.empty() && !finding.at.is_inferred && finding.at.seq >= vm.cutoff.at.seq;
-    return std::tuple(-static_cast<int>(finding.verdict), is_teardown,
+    // A duplicate explains no other failure.
+    const bool is_duplicate =
+        finding.cause == Cause::kDuplicateMac || finding.cause == Cause::kDuplicateUuid;
+    return std::tuple(-static_cast<int>(finding.verdict), is_duplicate, is_teardown,
                       vm.has_crashed() ? crash_rank : 0, is_earlier_hotplug(finding),
                       is_crash(finding), finding.is_silence, finding.at.seq);
   };
@@ -131,6 +134,32 @@ void add_shared_disk(const Lifecycle& vm, const DeviceRecord& device,
                                    "Unless the guests use a cluster file system, stop one of them "
                                    "or detach the disk now, and then check its file system",
                                .at = device.created_at};
+}
+
+void add_duplicates(Diagnosis& diagnosis) {
+  const Lifecycle& vm = diagnosis.vm;
+  for (const Duplicate& duplicate : vm.duplicates) {
+    const bool is_uuid = duplicate.device.empty();
+    Finding finding{
+        .cause = is_uuid ? Cause::kDuplicateUuid : Cause::kDuplicateMac,
+        .device = duplicate.device,
+        .headline = is_uuid ? "shares its UUID" : "shares a MAC address",
+        .message = fmt::format("{} also has {}", duplicate.other_label, duplicate.identity),
+        .hint = fmt::format("Change or remove '{}' in the configuration of the copy, and restart "
+                            "that VM",
+                            is_uuid ? "uuid" : "mac"),
+        .at = vm.created_at};
+    if (!is_uuid) {
+      const auto device = std::ranges::find(diagnosis.devices, duplicate.device,
+                                            [](const Device& each) { return each.record.name(); });
+      if (device == diagnosis.devices.end() || device->outcome == Outcome::kFailed) continue;
+      std::erase_if(diagnosis.findings,
+                    [&](const Finding& each) { return each.device == duplicate.device; });
+      device->outcome = Outcome::kFailed;
+      finding.at = device->record.created_at;
+    }
+    diagnosis.findings.push_back(std::move(finding));
+  }
 }
 
 /// Whether a read that failed or returned an unexpected value could have the same symptoms.
@@ -635,6 +664,7 @@ Diagnosis diagnose(const InstanceHistory& history, std::span<const Finding> stub
   for (Finding& finding : diagnosis.findings) complete_hint(vm, finding);
   for (const Finding& finding : stub_findings) inherit(diagnosis, finding);
   diagnosis.cut_off_domains = add_disabled_rings(history, vm, diagnosis.findings, diagnosis.notes);
+  add_duplicates(diagnosis);
   rank_findings(vm, diagnosis.findings);
   find_phase(diagnosis);
   add_earlier_failures(diagnosis, devices);

@@ -38,8 +38,8 @@ std::string_view name_of(Cause cause) noexcept {
       "backend_error", "backend_timeout", "hotplug_error", "hotplug_silent", "hotplug_timeout",
       "image_missing", "guest_silent", "guest_crashed", "crash_loop", "guest_shutdown",
       "frontend_error", "frontend_stuck", "frontend_timeout", "disconnected", "unplug_refused",
-      "unplug_timeout", "nodes_removed", "disk_shared", "shutdown_ignored", "shutdown_stalled",
-      "ring_disabled");
+      "unplug_timeout", "nodes_removed", "disk_shared", "duplicate_mac", "duplicate_uuid",
+      "shutdown_ignored", "shutdown_stalled", "ring_disabled");
 }
 
 }  // namespace vxs::diagnosis

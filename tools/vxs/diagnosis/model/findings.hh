@@ -80,6 +80,8 @@ enum class Cause : std::uint8_t {
   kUnplugTimeout,    ///< A driver did not close the device in time.
   kNodesRemoved,     ///< The domain path was removed, but the domain was not released.
   kDiskShared,       ///< Another live domain can write to the same disk.
+  kDuplicateMac,     ///< Another live VM has the same MAC address on the same bridge.
+  kDuplicateUuid,    ///< Another live VM has the same UUID.
   kShutdownIgnored,  ///< The guest did not acknowledge a request in `control/shutdown`.
   kShutdownStalled,  ///< The guest acknowledged the request but is still running.
   kRingDisabled,     ///< The daemon has stopped serving the guest's ring.

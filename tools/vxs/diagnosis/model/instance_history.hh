@@ -98,6 +98,14 @@ struct SharedDisk {
   std::string other_label, other_device;
 };
 
+/// A UUID or a MAC address that another live VM has too.
+struct Duplicate {
+  std::string identity;  ///< For example "the MAC address 00:16:3e:00:00:01 on br0". Not escaped.
+  std::string device;    ///< Empty for a UUID.
+  DomId other_domid = 0;
+  std::string other_label;
+};
+
 struct InstanceHistory {
   DomId domid = 0;
   /// 0 if unknown, in which case permission entries for any incarnation of the domid match.
@@ -111,6 +119,7 @@ struct InstanceHistory {
   /// The unbroken series of short runs that ended just before this instance, newest first.
   std::vector<EarlierRun> short_runs;
   std::vector<SharedDisk> shared_disks;  ///< At `until_us`.
+  std::vector<Duplicate> duplicates;     ///< At `until_us`.
   /// End of the observed period: the current time, or that of the revision being examined.
   std::int64_t until_us = 0;
 

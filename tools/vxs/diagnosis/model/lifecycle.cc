@@ -53,6 +53,7 @@ class Replayer {
     vm_.previous_run = history.previous_run;
     vm_.short_runs = history.short_runs;
     vm_.shared_disks = history.shared_disks;
+    vm_.duplicates = history.duplicates;
     vm_.seems_restored = vm_.previous_run && vm_.previous_run->is_saved && !history.is_partial;
     vm_.until_us = history.until_us;
     vm_.has_times = history.has_times;

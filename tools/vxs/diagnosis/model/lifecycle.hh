@@ -131,6 +131,7 @@ struct Lifecycle {
   std::optional<EarlierRun> previous_run;
   std::vector<EarlierRun> short_runs;
   std::vector<SharedDisk> shared_disks;
+  std::vector<Duplicate> duplicates;
   std::int64_t until_us = 0;
   bool has_times = true, has_shutdown_events = true, is_partial = false, has_expired_start = false;
   bool is_filtered = false;
