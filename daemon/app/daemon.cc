@@ -174,6 +174,7 @@ void Daemon::add_control_commands() {
       .server = server(),
       .domains = server().domains(),
       .session_area = service_.sessions().area(),
+      .reply_waits = service_.sessions().reply_waits(),
       .trace = diagnostics_.trace,
       .poison_reports = diagnostics_.poison_reports,
       .confinement = resources_.confinement,

@@ -11,6 +11,7 @@
 // the field does not apply, is missing or is malformed.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -57,6 +58,11 @@ enum class HistoryState : std::uint8_t {
 using Count = std::uint64_t;
 using Text = std::string;  ///< Arbitrary bytes.
 using Words = std::vector<std::string>;
+using Counts = std::vector<std::uint64_t>;
+
+/// The upper bounds of the buckets of `reply_wait_counts`. Its last bucket has none.
+inline constexpr std::array<std::int64_t, 7> kReplyWaitBoundsUs{
+    10, 100, 1'000, 10'000, 100'000, 1'000'000, 10'000'000};
 
 struct Timestamp {
   std::int64_t us = 0;  ///< Wall-clock microseconds since 1970.

@@ -13,6 +13,7 @@
 #include "daemon/server/control/control_vxs_quota.hh"
 #include "daemon/server/server_status.hh"
 #include "daemon/supervisor/protocol/handover.hh"
+#include "daemon/transport/reply_waits.hh"
 #include "store/base/text.hh"
 #include "store/base/version.hh"
 #include "store/state/seq_jump.hh"
@@ -194,6 +195,7 @@ ControlResult handle_status_command(const StatusSources& sources, ControlArgs ar
   client::Status status = server_status(server);
   add_process_status(sources, status);
   add_installation_status(sources, status);
+  sources.reply_waits.report(status);
   status.quota_exceeded_domains = client::DomainList{quota_exceeded_domains(server.accounts())};
   if (sources.rings != nullptr) {
     add_host_ring_status(*sources.rings, server.introduced(), sources.domains, status);

@@ -21,6 +21,7 @@
 namespace vxs::daemon {
 
 class ConfigLoader;
+class ReplyWaits;
 
 /// The components that the status describes.
 struct StatusSources {
@@ -30,6 +31,7 @@ struct StatusSources {
   Server& server;
   const Domains& domains;
   const SessionArea& session_area;
+  const ReplyWaits& reply_waits;
   const logging::TraceFile& trace;
   PoisonReports& poison_reports;
   confinement::Status confinement;

@@ -19,6 +19,7 @@ bool is_waiting(const Connection& connection) noexcept {
 Session::Session(Sessions& sessions, SessionSlot& slot)
     : area_(sessions.area()),
       slot_(slot),
+      reply_waits_(sessions.reply_waits()),
       poison_ordinal_(sessions.poison_ordinal(slot)),
       log_(slot.log(), sessions.hash_key()),
       input_position_(slot.progress().in_begin) {}
@@ -36,6 +37,7 @@ void Session::attach(Connection& connection, std::int64_t now_us) {
 
 void Session::detach() {
   handled_published_ = false;
+  waits_since_us_.reset();
   Connection& connection = *std::exchange(connection_, nullptr);
   connection.outbox.detach();
   connection.log = nullptr;
@@ -91,6 +93,7 @@ void Session::handle(Server& server, const protocol::DecodeResult& frame) {
   const std::uint64_t ordinal = connection.ordinal + 1;
   handled_published_ = false;
   input_position_ += frame.consumed;
+  const std::int64_t sampled_us = reply_waits_.takes_sample() ? server.clock().monotonic_us() : -1;
   area_.begin_request(slot_, ordinal);
   server.crashes().run(connection.responsible_domain(), Work::kRequest, [&] {
     if (ordinal == poison_ordinal_) {
@@ -106,6 +109,11 @@ void Session::handle(Server& server, const protocol::DecodeResult& frame) {
   reply_pending_ = is_waiting(connection);
   connection.outbox.end_response();
   publish(server);
+  if (!handled_published_) [[unlikely]] {
+    waits_since_us_ = server.clock().monotonic_us();
+  } else if (sampled_us >= 0) [[unlikely]] {
+    reply_waits_.add(server.clock().monotonic_us() - sampled_us, ReplyWaits::kSampleWeight);
+  }
   VXS_CRASH_POINT("request-published");
 }
 
@@ -121,7 +129,7 @@ void Session::reply_to_executed(Server& server,
   handled_published_ = false;
 }
 
-void Session::publish(Server& /*server*/) {
+void Session::publish(Server& server) {
   Connection& connection = *connection_;
   // Fast path for the call before send(): handle() has usually published everything already.
   if (handled_published_ && slot_.output().published_end() == connection.outbox.sendable_end())
@@ -143,6 +151,10 @@ void Session::publish(Server& /*server*/) {
       progress.log_begin = log_.begin(progress.log_begin, connection.has_transactions());
     }
     slot_.set_next_tx(connection.next_tx);
+    if (waits_since_us_) [[unlikely]] {
+      reply_waits_.add(server.clock().monotonic_us() - *waits_since_us_, 1);
+      waits_since_us_.reset();
+    }
   }
   progress.out_begin = connection.outbox.frame_begin();
   progress.out_end = connection.outbox.sendable_end();

@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string_view>
 
 #include "daemon/server/connection/transaction_log.hh"
@@ -78,10 +79,12 @@ class Session {
  private:
   SessionArea& area_;
   SessionSlot& slot_;
+  ReplyWaits& reply_waits_;
   std::uint64_t poison_ordinal_;  ///< ordinal of the poison request, or 0
   TransactionLog log_;
   Connection* connection_ = nullptr;
-  std::uint64_t input_position_;    ///< input position of the next request
+  std::uint64_t input_position_;                ///< input position of the next request
+  std::optional<std::int64_t> waits_since_us_;  ///< set while the last reply is withheld
   bool reply_pending_ = false;      ///< the last request has no reply yet (Connection::Wait)
   bool handled_published_ = false;  ///< the last request has been published as handled
 };

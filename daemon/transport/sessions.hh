@@ -21,6 +21,7 @@
 #include "daemon/server/connection/connection.hh"
 #include "daemon/session/session_area.hh"
 #include "daemon/supervisor/client/client.hh"
+#include "daemon/transport/reply_waits.hh"
 #include "daemon/transport/saved_rings.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"
@@ -151,6 +152,8 @@ class Sessions {
   [[nodiscard]] std::uint64_t restarts() const noexcept { return area_->restarts(); }
   [[nodiscard]] std::size_t open_count() const noexcept { return area_->open_count(); }
 
+  [[nodiscard]] ReplyWaits& reply_waits() noexcept { return reply_waits_; }
+
  private:
   Sessions(supervisor::Client* supervisor, std::unique_ptr<SessionArea> area);
   void release(std::uint64_t number);
@@ -170,6 +173,7 @@ class Sessions {
   bool is_replaying_crashed_request_ = false;
   /// consecutive crashes that make a request poison; depends on the last exit status
   unsigned poison_threshold_;
+  ReplyWaits reply_waits_;
 };
 
 }  // namespace vxs::daemon

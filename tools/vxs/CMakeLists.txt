@@ -73,6 +73,7 @@ vxs_library(vxs_tool
     commits/watch_entry.cc
     commits/watch_matcher.cc
     selection/author_filter.cc
+    selection/launcher_filter.cc
     selection/grep_pattern.cc
     selection/node_filter.cc
     selection/operands.cc
@@ -121,6 +122,7 @@ vxs_library(vxs_diagnosis
     diagnosis/instance_reader.cc
     diagnosis/investigator.cc
     diagnosis/live_tree.cc
+    diagnosis/originators.cc
     diagnosis/orphans.cc
     diagnosis/shared_disks.cc
     pool/itinerary.cc

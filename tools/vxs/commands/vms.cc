@@ -25,6 +25,7 @@
 #include "tools/vxs/diagnosis/explanation.hh"
 #include "tools/vxs/diagnosis/instance_format.hh"
 #include "tools/vxs/diagnosis/investigator.hh"
+#include "tools/vxs/diagnosis/originators.hh"
 #include "tools/vxs/diagnosis/orphans.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
@@ -69,6 +70,16 @@ std::string format_devices(const diagnosis::Diagnosis& diagnosis) {
     cells.push_back(escape_line_breaks(device.record.name()) + ' ' + state);
   }
   return fmt::format("{}", fmt::join(cells, ", "));
+}
+
+/// Names what caused the VM's present state, such as " (via nightly-cleanup)". After a request to
+/// shut down, the toolstack destroys the domain by itself.
+std::string describe_originator(const diagnosis::Lifecycle& vm) {
+  const auto [start, request, destruction] = find_originators(vm);
+  const bool is_requested = vm.has_stopped_on_request();
+  if (vm.shut_down_at && !is_requested) return "";
+  const std::string& name = (is_requested ? request : vm.ended_at ? destruction : start).summary;
+  return name.empty() ? "" : " (via " + escape_line_breaks(name) + ')';
 }
 
 /// The orphaned subtrees of one VM, each with the paths of its nodes.
@@ -304,6 +315,7 @@ class VmLister {
     if (start.is_inferred) duration = vm.has_times ? '>' + duration : "-";
     if (elapsed_us < 0) duration = "-";  // The clock was set back.
     std::string state = escape_line_breaks(diagnosis.describe_state());
+    if (diagnosis.cause() == nullptr) state += describe_originator(vm);
     const diagnosis::Finding* const cause = diagnosis.cause();
     const bool is_loop = cause != nullptr && cause->cause == diagnosis::Cause::kCrashLoop;
     if (is_loop ||

@@ -21,6 +21,7 @@
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/missing.hh"
 #include "tools/vxs/context/since.hh"
+#include "tools/vxs/conversion/running_daemon.hh"
 #include "tools/vxs/diagnosis/explanation.hh"
 #include "tools/vxs/diagnosis/instance_format.hh"
 #include "tools/vxs/diagnosis/investigator.hh"
@@ -83,12 +84,20 @@ Result<std::set<std::string>> select_devices(const diagnosis::Diagnosis& diagnos
                   all.empty() ? "no devices" : fmt::format("{}", fmt::join(all, ", "))));
 }
 
-Result<Instance> find_instance(const Investigator& investigator, const std::string& vm) {
+Result<Instance> find_instance(const Context& context, const Investigator& investigator,
+                               const std::string& vm) {
   auto instance = investigator.find(vm);
   if (instance || instance.error().kind != Error::Kind::kNotFound) return instance;
-  const std::string& hint = instance.error().hint;
-  return with_hint(instance.error(), (hint.empty() ? "a" : hint + ". A") +
-                                         " start that fails early may leave no name in Xenstore");
+  std::string hint = instance.error().hint;
+  hint += hint.empty() ? "a" : ". A";
+  hint += " start that fails early may leave no name in Xenstore";
+  if (!context.common.names_history() && !context.source.is_temporary()) {
+    if (const auto log = find_access_log()) {
+      hint += fmt::format(". For the time before vxenstored, run 'vxs -R {} why {}'",
+                          shell_word(*log), shell_word(vm));
+    }
+  }
+  return with_hint(instance.error(), hint);
 }
 
 std::string zombie_note(const Context& context, std::string_view subject) {
@@ -150,7 +159,7 @@ void account_for_limits(const Context& context, diagnosis::Diagnosis& diagnosis)
 /// `found_on` is the other host on which a search of the pool has found the VM.
 Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
                            const WhyOptions& options, const std::string& found_on = "") {
-  Instance instance = VXS_TRY(find_instance(investigator, options.vm));
+  Instance instance = VXS_TRY(find_instance(context, investigator, options.vm));
   diagnosis::Diagnosis& diagnosis = instance.diagnosis;
   if (investigator.zombies().contains(diagnosis.vm.domid) && !diagnosis.vm.ended_by_host_reboot) {
     const auto newest = investigator.find(fmt::format("dom{}", diagnosis.vm.domid));

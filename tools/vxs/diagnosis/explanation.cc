@@ -10,6 +10,7 @@
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/context/suggested_command.hh"
 #include "tools/vxs/diagnosis/instance_format.hh"
+#include "tools/vxs/diagnosis/originators.hh"
 #include "tools/vxs/output/display.hh"
 
 namespace vxs::tools {
@@ -86,6 +87,11 @@ class Explanation {
     out_.write("\n");
     if (const std::string times = describe_times(); !times.empty())
       write_wrapped(out_, Colour::kNone, times);
+    for (const Originator& originator : find_originators(vm_)) {
+      if (originator.launcher.empty()) continue;
+      write_wrapped(out_, Colour::kNone,
+                    fmt::format("{} by {}", originator.action, originator.describe()));
+    }
     for (const diagnosis::Device& device : diagnosis_.devices) {
       const DomId backend = device.record.backend_domid;
       const Colour colour = device.outcome == Outcome::kConnected ? Colour::kGreen : Colour::kNone;

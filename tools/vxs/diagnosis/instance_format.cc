@@ -7,6 +7,7 @@
 #include "store/history/format/message_parts.hh"
 #include "store/history/reader/revision.hh"
 #include "store/history/reader/vm.hh"
+#include "tools/vxs/diagnosis/originators.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
@@ -127,6 +128,8 @@ Json instance_json(const diagnosis::Diagnosis& diagnosis) {
   json["migration_in_time"] = stamp_time(vm.migrated_in_at);
   json["migration_out_time"] = stamp_time(vm.migrated_out_at);
   json["end_time"] = stamp_time(vm.ended_at);
+  for (const Originator& originator : find_originators(vm))
+    add_text(json, std::string(originator.key), originator.describe());
   json["as_of_time"] = vm.has_times ? Json(format_utc_time(vm.until_us)) : Json();
   json["scope"] = vm.scope.empty() ? Json() : Json(vm.scope);
   json["exists"] = !vm.ended_at;

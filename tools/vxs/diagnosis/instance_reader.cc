@@ -21,6 +21,7 @@
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/requests.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/vm.hh"
 #include "store/xen/paths.hh"
@@ -376,10 +377,15 @@ class InstanceReader {
     } else if (connection.command.empty()) {
       stamp.actor = {*domid, label_of(*domid)};
     } else {
-      std::string& started_by =
-          started_by_[connection.first_seq == 0 ? stamp.seq : connection.first_seq];
-      if (!commit.started_by().empty()) started_by = commit.started_by();
-      stamp.actor = {*domid, format_process(connection, started_by)};
+      const auto [entry, is_new] = started_by_.try_emplace(
+          connection.first_seq == 0 ? stamp.seq : connection.first_seq, commit.started_by());
+      if (is_new && connection.first_seq != 0) {
+        if (const auto first = reader::read_record(repository_, connection.first_seq))
+          entry->second = first->started_by();
+      }
+      stamp.actor = {.domid = *domid,
+                     .name = format_process(connection, entry->second),
+                     .started_by = entry->second};
     }
     return stamp;
   }

@@ -46,10 +46,11 @@ class MetricsWriter {
     metrics_.push_back({name, fmt::format("# HELP {0} {1}\n# TYPE {0} {2}\n", name, help, type)});
   }
   template <typename Number>
-  void add(Number value, Labels labels = {}) {
+  void add(Number value, Labels labels = {}, std::string_view suffix = "") {
     labels.insert(labels.end(), common_labels_.begin(), common_labels_.end());
     auto& [name, text] = metrics_.at(current_);
     text += name;
+    text += suffix;
     char separator = '{';
     for (const auto& [label, label_value] : labels) {
       text += fmt::format("{}{}={}", std::exchange(separator, ','), label,
@@ -100,6 +101,21 @@ void add_process(MetricsWriter& writer, std::uint64_t pid) {
   writer.add(usage->cpu_seconds);
   writer.gauge("resident_memory_bytes", "Resident memory of the daemon in bytes.",
                usage->resident_bytes);
+}
+
+void add_reply_waits(MetricsWriter& writer, const client::Status& daemon) {
+  const auto& bounds = client::kReplyWaitBoundsUs;
+  if (!daemon.reply_wait_counts || daemon.reply_wait_counts->size() != bounds.size() + 1) return;
+  writer.begin("reply_wait_seconds", "histogram", "Time that requests waited for their replies.");
+  std::uint64_t count = 0;
+  for (std::size_t i = 0; i <= bounds.size(); ++i) {
+    count += daemon.reply_wait_counts->at(i);
+    const std::string bound =
+        i < bounds.size() ? fmt::format("{}", static_cast<double>(bounds.at(i)) / 1e6) : "+Inf";
+    writer.add(count, {{"le", bound}}, "_bucket");
+  }
+  writer.add(static_cast<double>(daemon.reply_wait_us.value_or(0)) / 1e6, {}, "_sum");
+  writer.add(count, {}, "_count");
 }
 
 void add_history(MetricsWriter& writer, const HealthSnapshot& health,
@@ -156,6 +172,7 @@ void add_daemon(MetricsWriter& writer, const HealthSnapshot& health, const clien
                  ring == client::RingState::kOk ? 1 : 0);
   }
   add_fields(writer, daemon);
+  add_reply_waits(writer, daemon);
   if (daemon.missed_events && daemon.guest_missed_events) {
     writer.begin("missed_watch_events_total", "counter",
                  "Total watch events lost by dom0 or by a guest that reads its ring.");

@@ -8,6 +8,7 @@
 #include "store/base/text.hh"
 #include "store/history/format/message_parts.hh"
 #include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/selection/launcher_filter.hh"
 
 namespace vxs::tools {
 namespace {
@@ -49,6 +50,7 @@ Result<AuthorName> AuthorName::resolve(const reader::Repository& repository,
   AuthorName filter(text);
   if (filter.prefix_) filter.labels_ = std::make_shared<reader::VmLabels>(repository);
   if (filter.vm_ || filter.prefix_) return filter;
+  filter.launcher_ = VXS_TRY(LauncherFilter::resolve(repository, filter.text_));
   const auto vm = find_vm(repository, text);
   if (vm) {
     filter.vm_ = *vm;
@@ -103,7 +105,8 @@ bool AuthorName::matches(const reader::HistoryCommit& commit) const {
                            store::process_field(connection.peer, "host"));
   };
   return is_selected(connection.peer) ||
-         is_selected(store::tool_caller(connection.command(), commit.started_by()));
+         is_selected(store::tool_caller(connection.command(), commit.started_by())) ||
+         (launcher_ && launcher_->matches(commit));
 }
 
 bool AuthorName::matches(const store::WatchEvent& watch) const {
@@ -116,15 +119,16 @@ bool AuthorName::matches(const store::WatchEvent& watch) const {
 }
 
 store::KeyPredicate AuthorName::index_predicate() const {
-  if (prefix_ || text_ == "daemon" || text_ == "unknown") return {};
+  if (prefix_ || text_ == "daemon" || text_ == "unknown" || (launcher_ && !launcher_->is_indexed()))
+    return {};
   std::string domain = text_ == kKernelAuthor ? "0" : "";
   if (vm_) domain = std::to_string(vm_->domid);
   const std::array processes{
       "command=" + text_, "pid=" + text_,
       process_.pid.empty() ? "command=" + process_.command : "pid=" + process_.pid};
-  return [domain, processes](const store::CommitKey& key) {
+  return [domain, processes, launcher = launcher_](const store::CommitKey& key) {
     using enum store::CommitKey::Kind;
-    return (key.kind == kDomain && key.text == domain) ||
+    return (key.kind == kDomain && key.text == domain) || (launcher && launcher->accepts(key)) ||
            (key.kind == kProcess && std::ranges::find(processes, key.text) != processes.end());
   };
 }

@@ -15,12 +15,15 @@
 
 namespace vxs::tools {
 
+class LauncherFilter;
+
 /// Selects clients by one of these forms:
 ///   xl, xl[656], [656]    a command, a process, or a process ID; each may end in @HOST
 ///   a VM argument         every client in that domain (store/history/reader/vm.hh)
 ///   dom0 kernel           the ring of dom0, without its processes
 ///   daemon, unknown       the changes that no client made
 ///   vif-openvsw…          the clients whose printed names start like this
+///   cron.service, alice   the clients that a parent, unit or user launched (launcher_filter.hh)
 /// A text that fits several forms selects the clients of each, so 656 is also a process ID.
 class AuthorName {
  public:
@@ -61,6 +64,7 @@ class AuthorName {
   std::optional<reader::DomainInstance> vm_;
   std::optional<std::string> prefix_;         ///< Set for a truncated name.
   std::shared_ptr<reader::VmLabels> labels_;  ///< Set by resolve() for a truncated name.
+  std::shared_ptr<LauncherFilter> launcher_;  ///< May be set by resolve().
 };
 
 /// Selects the clients that have any of several names, or all clients if there is none. The

@@ -22,9 +22,12 @@ struct Actor {
   DomId domid = 0;
   /// Display name, such as "xl[7963]", "vif-bridge[812]", "dom0 kernel" or "dom5". Not escaped.
   std::string name;
-  bool is_daemon = false;  ///< The daemon itself, for example when it cleans up after a domain.
+  bool is_daemon = false;    ///< The daemon itself, for example when it cleans up after a domain.
+  std::string started_by{};  ///< The Started-By trailer of its connection; empty if unknown.
 
-  friend bool operator==(const Actor&, const Actor&) = default;
+  friend bool operator==(const Actor& a, const Actor& b) {
+    return a.domid == b.domid && a.name == b.name && a.is_daemon == b.is_daemon;
+  }
 };
 
 /// The time, sequence number and author of a change or domain event.

@@ -77,6 +77,9 @@ function Lifetime({ instance }) {
         `${shutdown > 0 ? ` at ${formatTime(shutdown)}` : ''}`,
     end >= start &&
       `${instance.end_time ? 'Destroyed after' : 'Exists for'} ${formatDuration(end - start)}`,
+    instance.started_by && `Started by ${instance.started_by}`,
+    instance.shutdown_requested_by && `Shutdown requested by ${instance.shutdown_requested_by}`,
+    instance.destroyed_by && `Destroyed by ${instance.destroyed_by}`,
     instance.uuid,
   ];
   return html`
