@@ -77,7 +77,8 @@ std::string format_devices(const diagnosis::Diagnosis& diagnosis) {
 std::string describe_originator(const diagnosis::Lifecycle& vm) {
   const auto [start, request, destruction] = find_originators(vm);
   const bool is_requested = vm.has_stopped_on_request();
-  if (vm.shut_down_at && !is_requested) return "";
+  // The user or the unit would be the same for most running VMs.
+  if (!is_requested && (vm.shut_down_at || (!vm.ended_at && !start.is_script))) return "";
   const std::string& name = (is_requested ? request : vm.ended_at ? destruction : start).summary;
   return name.empty() ? "" : " (via " + escape_line_breaks(name) + ')';
 }

@@ -38,6 +38,7 @@ Originator describe_action(std::string_view key, std::string_view action,
   result.launcher = fmt::format("{}", fmt::join(parts, ", "));
   if (has_parent && !is_anonymous_parent(command)) {
     result.summary = command;
+    result.is_script = true;
   } else if (!login.empty()) {
     result.summary = "login uid " + login;
   } else if (unit.ends_with(".service")) {

@@ -17,6 +17,7 @@ struct Originator {
   std::string launcher{};   ///< "run by cleanup[800], unit cron.service, login uid 1000".
   /// The most telling part of `launcher`: "cleanup". Empty if that is only a shell.
   std::string summary{};
+  bool is_script = false;  ///< `summary` is a program, rather than a user or a unit.
 
   /// Returns "xl[812], run by cleanup[800], unit cron.service, login uid 1000".
   [[nodiscard]] std::string describe() const;

@@ -1,9 +1,10 @@
-"""Tests that the status and the metrics announce failed VMs, and changes that are not in force."""
+"""Tests what the host tells its operator: failed VMs, who ended a VM, waits, and pending changes."""
 
 import json
 import re
 import signal
 import subprocess
+import sys
 import unittest
 
 from programs import BUILD, wait_until
@@ -94,6 +95,41 @@ class FailedVmTest(HostTest):
         self.host.advance(2 * MINUTE)
         busy.call(Type.WRITE, "data/load", 1)
         self.assertEqual(self.scrape(), [("stuck", "backend_missing")])
+
+
+class ReplyWaitTest(HostTest):
+    def test_histogram_estimates_all_requests(self):
+        for number in range(1000):
+            self.host.write("/load", number)
+        lines = re.findall(r"vxenstored_(\S+) (\S+)", self.host.vxs("metrics").stdout)
+        values = {name: float(value) for name, value in lines if name.startswith(("reply_wait_seconds_", "requests_"))
+                  and value[0].isdigit()}
+        self.assertAlmostEqual(values["reply_wait_seconds_count"], values["requests_total"], delta=62)
+        self.assertEqual(values['reply_wait_seconds_bucket{le="10"}'], values["reply_wait_seconds_count"])
+        self.assertGreater(values["reply_wait_seconds_sum"], 0)
+
+
+class OriginatorTest(HostTest):
+    def test_names_the_script_that_ran_the_client(self):
+        guest = self.host.start_vm("web")
+        script = self.host.dir / "nightly-cleanup"
+        script.write_text(f"#!/bin/sh\n{sys.executable} -c \"$1\"\nexit\n")
+        script.chmod(0o755)
+        # Only the first change of a connection records its parent.
+        client = (f"from wire_client import *; client = WireClient({str(self.host.supervisor.socket)!r}); "
+                  f"client.call(Type.WRITE, '/first', 1); client.call(Type.RM, {guest.home!r})")
+        subprocess.run([script, client], check=True)
+        self.host.guests.remove(guest)
+        guest.destroy()
+        self.host.wait_for(lambda status: status["running_vms"] == 0, "the VM is released")
+        self.host.write("/other", 1)
+        self.assertRegex(self.host.vxs("why", "web").stdout, r"Destroyed by \S+, run by\s+nightly-cleanup\[")
+        self.assertIn("(via nightly-cleanup)", self.host.vxs("vms").stdout)
+        changes = self.host.vxs("--json", "log", "--by", "nightly-cleanup").stdout.splitlines()
+        self.assertEqual([json.loads(line)["paths"][0] for line in changes], [guest.home, "/first"])
+        report = self.host.dir / "report.tar.gz"
+        self.host.vxs("report", "web", "-o", report)
+        self.assertNotIn("nightly", self.host.vxs("-R", report, "why", "dom1").stdout)
 
 
 class PendingChangeTest(HostTest):

@@ -27,5 +27,5 @@ check 'the older guest responds' guest_responds keep
 
 rm /run/filler
 check_undisturbed
-check 'the history records the start' within 60 eval 'vxs vms | grep -E "^web .* running$"'
+check 'the history records the start' within 60 eval 'vxs vms | grep -E "^web .* running( .via .*)?$"'
 check 'and has no gap' lacks "$(vxs log -n 0)" 'gap|missing'

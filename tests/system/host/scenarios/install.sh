@@ -4,6 +4,7 @@
 pid=$(supervisor_pid)
 run dpkg --install /test/vxenstored.deb
 check 'oxenstored is still running' matches "$(running_program)" /oxenstored$
+check 'the directory for the configuration exists' test -d /etc/vxenstored
 check 'the users exist' id vxenstored vxenstored-history
 check 'the unit is disabled' equal "$(unit UnitFileState)" disabled
 check 'at boot it would yield to oxenstored' not starts_at_boot

@@ -1,7 +1,9 @@
 # Purging the package restores the stock host, which still saves its guests
 # after: enable
 # shellcheck shell=bash
+run systemctl start vxenstored-exporter vxenstored-web
 run dpkg --purge vxenstored
+check 'the exporter and the web UI have stopped' not pgrep --exact vxs
 check 'C xenstored is running' matches "$(running_program)" '^/usr/lib/xen-.*/bin/xenstored$'
 run systemctl daemon-reload
 run systemctl isolate multi-user.target

@@ -25,3 +25,11 @@ check "xl's monitor restarts the guest" within 120 has_rebooted
 check_guest early
 check 'vxs status finds no problems' vxs status
 check 'the history has no gap' lacks "$(vxs log -n 0)" 'gap|missing'
+
+rm /etc/vxenstored/vxenstored.toml
+check 'a reload fails without the file' not systemctl reload vxenstored
+check 'vxs status says to empty it' matches "$(vxs status --json)" 'empty the file'
+touch /etc/vxenstored/vxenstored.toml
+run systemctl reload vxenstored
+is_in_force() { lacks "$(vxs status --json)" change-not-applied; }
+check 'an empty file restores the defaults' within 30 is_in_force

@@ -1,7 +1,11 @@
 # Upgrades of vxenstored and of Xen's tools disturb no client
 # after: reboot
 # shellcheck shell=bash
+run systemctl start vxenstored-exporter
 run dpkg --install /test/vxenstored-upgrade.deb /srv/packages/xen-utils-*.deb
+exporter=$(systemctl show --value --property MainPID vxenstored-exporter)
+check 'the exporter runs the new program' equal "$(readlink "/proc/$exporter/exe")" /usr/bin/vxs
+check 'vxs status says that the daemon does not' matches "$(vxs status)" 'vxenstored was replaced'
 check_no_failed_units
 check_unit_owns_daemon
 check_undisturbed

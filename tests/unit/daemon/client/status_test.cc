@@ -23,6 +23,8 @@ AnyStatus full_status() {
       value = std::string("/var/lib/vxenstored/\xff\"\\\n") + '\0';
     } else if constexpr (std::is_same_v<T, Words>) {
       value = Words{"no-new-privs", "seccomp"};
+    } else if constexpr (std::is_same_v<T, Counts>) {
+      value = Counts(kReplyWaitBoundsUs.size() + 1, ++n);
     } else if constexpr (std::is_same_v<T, DomainList>) {
       value = DomainList{std::vector<DomId>(20, ++n), 3};
     } else if constexpr (std::is_same_v<T, Timestamp>) {
