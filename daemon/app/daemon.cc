@@ -169,7 +169,8 @@ void Daemon::add_control_commands() {
       service_.tree_stats());
   const StatusSources sources{
       .config = resources_.config,
-      .loader = loader_,
+      .settings_for_next_boot =
+          [this] { return loader_.settings_for_next_boot(resources_.config); },
       .overflow = journal_files().env(),
       .server = server(),
       .domains = server().domains(),

@@ -9,7 +9,6 @@
 #include "daemon/config/file.hh"
 #include "daemon/config/salvage.hh"
 #include "daemon/process/host_info.hh"
-#include "daemon/reload/config_loader.hh"
 #include "daemon/server/control/control_vxs_quota.hh"
 #include "daemon/server/server_status.hh"
 #include "daemon/supervisor/protocol/handover.hh"
@@ -70,9 +69,10 @@ void add_installation_status(const StatusSources& sources, client::Status& statu
     status.config_path = config.config_file;
     status.config_digest = config::settings_digest(config.files);
   }
-  if (config::has_file(config.files, config.config_file))
+  // Removing an invalid file repairs the configuration.
+  if (config::has_file(config.files, config.config_file) && !config::fault_of(config.files))
     status.config_main_file = config.config_file;
-  if (auto names = sources.loader.settings_for_next_boot(config); !names.empty())
+  if (auto names = sources.settings_for_next_boot(); !names.empty())
     status.config_next_boot = std::move(names);
   if (auto path = supervisor::upgraded_binary_path(); !path.empty())
     status.replaced_program = std::move(path);

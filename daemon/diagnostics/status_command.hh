@@ -2,7 +2,9 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
+#include <vector>
 
 #include "daemon/config/config.hh"
 #include "daemon/confinement/confinement.hh"
@@ -20,13 +22,12 @@
 
 namespace vxs::daemon {
 
-class ConfigLoader;
 class ReplyWaits;
 
 /// The components that the status describes.
 struct StatusSources {
   const config::Config& config;
-  const ConfigLoader& loader;
+  std::function<std::vector<std::string>()> settings_for_next_boot;
   const store::OverflowEnv& overflow;
   Server& server;
   const Domains& domains;

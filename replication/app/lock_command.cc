@@ -112,6 +112,7 @@ Result<void> await_writes(HostLocks& locks, const std::filesystem::path& link,
   std::filesystem::path path = std::filesystem::read_symlink(link, ignored);
   if (path.empty()) {
     if (!std::filesystem::exists(options.path, ignored)) {
+      (void)locks.sync({});  // shows the pool that the lock is draining
       return rejected("the disk's path is unknown, so writes may still be in flight",
                       "repeat the command with --path and the disk's block device or file");
     }

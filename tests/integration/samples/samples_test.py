@@ -223,6 +223,8 @@ class LaterSample(Sample):
         example = (self.dir / "vxenstored.toml.example").read_text()
         text, count = re.subn(r"(?m)^#(?=[\w-]+ = |\[)", "", example)
         self.assertGreater(count, 50)
+        # The files of the certificates must exist.
+        text = re.sub(r"/etc/vxenstored/[a-z-]+\.(pem|key)", str(self.dir / "config"), text)
         (self.dir / "config").write_text(text)
         run(BUILD / "daemon/vxenstored", "--config", self.dir / "config", "--check-config")
 

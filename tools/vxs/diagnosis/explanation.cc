@@ -88,7 +88,7 @@ class Explanation {
     if (const std::string times = describe_times(); !times.empty())
       write_wrapped(out_, Colour::kNone, times);
     for (const Originator& originator : find_originators(vm_)) {
-      if (originator.launcher.empty()) continue;
+      if (originator.summary.empty()) continue;
       write_wrapped(out_, Colour::kNone,
                     fmt::format("{} by {}", originator.action, originator.describe()));
     }

@@ -66,7 +66,7 @@ std::vector<PendingChange> find_pending_changes(const client::Status& daemon,
                        "They take effect at the next boot."});
   }
   const std::string running = daemon.version.value_or("");
-  if (daemon.replaced_program || running != version()) {
+  if (daemon.replaced_program || (!running.empty() && running != version())) {
     changes.push_back(
         {daemon.replaced_program
              ? fmt::format("{} was replaced, but the daemon still runs the previous program.",

@@ -43,17 +43,20 @@ void DaemonProbe::receive() {
   awaits_reply_ = is_open && reply.status == protocol::DecodeStatus::kNeedMore;
   if (awaits_reply_) return;
   input_.clear();
-  if (!has_reply || !is_open) socket_.reset();
+  socket_.reset();
 }
 
+/// The daemon closes the connection after its reply. If it stopped with a client connected, it
+/// would report a critical problem.
 void DaemonProbe::send() {
-  if (!socket_) socket_ = connect_unix(socket_path_, SOCK_STREAM).value_or(Descriptor());
+  socket_ = connect_unix(socket_path_, SOCK_STREAM).value_or(Descriptor());
   const std::string payload =
       std::string(client::kStatusCommand) + '\0' + client::kNoPublishArgument + '\0';
   std::string request;
   awaits_reply_ = socket_ &&
                   protocol::append_frame(request, protocol::MessageType::kControl, 0, 0, payload) &&
-                  ::send(socket_.get(), request.data(), request.size(), MSG_NOSIGNAL) > 0;
+                  ::send(socket_.get(), request.data(), request.size(), MSG_NOSIGNAL) > 0 &&
+                  ::shutdown(socket_.get(), SHUT_WR) == 0;
   if (awaits_reply_) return;
   socket_.reset();
   state_ = kSilent;

@@ -49,6 +49,8 @@ tools::HealthSnapshot full_snapshot() {
                                   .history_lag_records = 0,
                                   .history_lag_seconds = 0,
                                   .history_min_free_bytes = 0});
+  health.daemon->running_vms = 1;
+  health.daemon->reply_wait_counts = client::Counts(client::kReplyWaitBoundsUs.size() + 1);
   health.replicator = {.etcd = "ok", .lag_seconds = 0.2, .lag_records = 0};
   health.location.history_max_bytes = 1;
   health.history_space.total = health.journal_space.total = 1;

@@ -248,12 +248,17 @@ TEST_F(VxsVmTest, LogFiltersByAuthorOperationValueAndPath) {
   EXPECT_THAT(vxs({"log", "web9"}).err, HasSubstr("no VM or pin is named 'web9'"));
 }
 
-TEST_F(VxsVmTest, LogAttributesOnlyXenstoreClientsToParentProcess) {
-  set_origin(scenario.write("/a", "1"), "xl", 901, "pid=700 command=bash");  // 12
+TEST_F(VxsVmTest, LogSelectsClientsByParentUnitAndLogin) {
+  set_origin(scenario.write("/a", "1"), "xl", 901,
+             "login=1234 unit=cron.service pid=700 command=bash");  // 12
   set_origin(scenario.write("/a", "2"), "xenstore-write", 902,
-             "unit=command=xl.service pid=700 command=bash");  // 13
+             "unit=command=xl.service pid=700 command=bash");                // 13
+  set_origin(scenario.write("/a", "3"), "qemu", 903, "pid=901 command=xl");  // 14
   flush();
-  EXPECT_THAT(seqs({"--by", "bash"}), ElementsAre(13));
+  EXPECT_THAT(seqs({"--by", "bash"}), ElementsAre(13, 12));
+  EXPECT_THAT(seqs({"--by", "cron.service"}), ElementsAre(12));
+  EXPECT_THAT(seqs({"--by", "login=1234"}), ElementsAre(12));
+  EXPECT_THAT(seqs({"--by", "xl", "/a"}), ElementsAre(12));
   EXPECT_THAT(seqs({"--by", "700"}), ElementsAre(13));
   EXPECT_THAT(seqs({"--by", "902"}), ElementsAre(13));
   EXPECT_THAT(seqs({"--by", "xl.service"}), ElementsAre());

@@ -23,7 +23,7 @@ run systemd-run --wait --unit nightly /root/nightly-cleanup
 check 'vxs why names the script and its unit' \
   matches "$(vxs why mail --json)" '"destroyed_by":"xl[^"]*nightly-cleanup[^"]*nightly.service'
 for name in nightly-cleanup nightly.service; do
-  check "--by finds $name" matches "$(vxs log --by $name)" 'xl\['
+  check "--by finds $name" matches "$(vxs log --by $name)" 'xl: remove mail'
 done
 check 'a deliberate destruction raises nothing' announces '^none$'
 

@@ -94,9 +94,9 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
     if (is_replicator_key) continue;
     example_keys.insert(name);
     const auto value = changed_values.find(name);
-    const Config next =
-        read((table.empty() ? "" : "[" + table.substr(0, table.size() - 1) + "]\n") +
-             match[1].str() + " = " + (value == changed_values.end() ? "7" : value->second) + "\n");
+    const Config next = read(
+        (table.empty() ? "" : "[" + table.substr(0, table.size() - 1) + "]\n") + match[1].str() +
+        " = " + (value == changed_values.end() ? "70000" : value->second) + "\n");
     std::set<std::string> found;
     for (const auto& setting : daemon::settings()) {
       if (setting.format(config_) != setting.format(next)) found.insert(setting.name);

@@ -88,6 +88,16 @@ TEST_F(FailedTakeover, H7_UnusableJournalDirectory) {
               HasSubstr("/file"));
 }
 
+TEST_F(FailedTakeover, H7_XenIsOff) {
+  EXPECT_THAT(attempt(vxenstored_binary(), "-N --xen off"), HasSubstr("'xen' is off"));
+}
+
+TEST_F(FailedTakeover, H7_AnotherSocket) {
+  std::ofstream(dir() + "/toml") << "socket = '" << dir() << "/other'";
+  EXPECT_THAT(attempt(vxenstored_binary(), "-N --config " + dir() + "/toml"),
+              HasSubstr("socket path mismatch"));
+}
+
 TEST_F(FailedTakeover, H7_DaemonFailsAtEveryStart) {
   EXPECT_THAT(attempt(failing_vxenstored(host(), LateFault::kException)),
               HasSubstr("the daemon did not become ready (exit status 1)"));

@@ -174,17 +174,5 @@ TEST_F(SyntheticStream, Bug_ListsWatchWithLongPath) {
   EXPECT_THAT(lines, Not(HasSubstr(client::more_line(0))));
 }
 
-TEST_F(SyntheticStream, ReleasesEventChannelsWhenXenIsOff) {
-  machine_.create_domain(3);
-  FakeGuest dom3(machine_.machine(), 3);
-  start(events_.get(), dom3, bind(dom3), "", {"--xen", "off"});
-  WireClient dom0(socket_path());
-  EXPECT_EQ(dom0.call(support::kRead, zstrings({"/"})).error(), "");
-  events_.reset();
-  machine_.machine().reap();
-  EXPECT_EQ(machine_.machine().port_status(3, dom3.port())->kind, fakexen::kUnbound);
-  EXPECT_THAT(output(), Not(HasSubstr("rebinding the event channels")));
-}
-
 }  // namespace
 }  // namespace vxs::test
