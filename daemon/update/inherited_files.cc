@@ -19,6 +19,16 @@
 namespace vxs::swap {
 namespace {
 
+std::vector<int> open_descriptors() {
+  std::vector<int> descriptors;
+  std::error_code error;
+  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", error)) {
+    const int fd = parse_integer<int>(entry.path().filename().string()).value_or(-1);
+    if (fd > STDERR_FILENO) descriptors.push_back(fd);
+  }
+  return descriptors;
+}
+
 std::optional<int> socket_option(int fd, int name) {
   int value = 0;
   socklen_t size = sizeof value;
@@ -53,17 +63,14 @@ void set_cloexec_nonblocking(int fd) {
 }
 
 std::vector<int> inherited_descriptors() {
-  std::vector<int> inherited;
-  std::error_code error;
-  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", error)) {
-    const int fd = parse_integer<int>(entry.path().filename().string()).value_or(-1);
-    if (fd > STDERR_FILENO && ::fcntl(fd, F_GETFD) == 0) inherited.push_back(fd);
-  }
+  std::vector<int> inherited = open_descriptors();
+  std::erase_if(inherited, [](int fd) { return ::fcntl(fd, F_GETFD) != 0; });
   return inherited;
 }
 
 std::string listening_socket() {
-  for (const int fd : inherited_descriptors()) {
+  // Predecessor::detect() has marked the inherited descriptors as close-on-exec.
+  for (const int fd : open_descriptors()) {
     if (!check_socket(fd, true)) continue;
     sockaddr_un address{};
     socklen_t size = sizeof address;

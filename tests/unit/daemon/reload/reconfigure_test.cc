@@ -80,6 +80,7 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
                                                           {"history.redact-secrets", "false"},
                                                           {"timeout.watch-event", "'7s'"},
                                                           {"timeout.update", "'7s'"},
+                                                          {"quota.path-max", "77"},
                                                           {"trace.file", "'/x'"},
                                                           {"trace.control", "['+acc']"}};
   std::set<std::string> example_keys;
