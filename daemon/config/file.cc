@@ -78,22 +78,6 @@ std::optional<std::chrono::seconds> parse_max_age(std::string_view text) {
   return std::chrono::ceil<std::chrono::seconds>(*age);
 }
 
-/// Below this, a guest cannot connect a device or acknowledge a request to shut down.
-std::uint32_t least_usable(Quota quota) {
-  switch (quota) {
-    case Quota::kMemory:
-      return 32U << 10U;
-    case Quota::kNodeSize:
-      return 64;
-    case Quota::kPathMax:
-      return 32;
-    case Quota::kNodes:
-      return 5;
-    default:
-      return 0;
-  }
-}
-
 /// Applies a TOML document to a Config and records the first error.
 class ConfigReader {
  public:
@@ -275,8 +259,11 @@ class ConfigReader {
         read_parsed(node, parse, quota_syntax(info.quota), limit);
         if (const std::uint32_t least = least_usable(info.quota); limit != 0 && limit < least) {
           report_invalid_value(
-              node, fmt::format("0 for no limit, or at least {} ({}), which every guest needs",
-                                least, info.description));
+              node,
+              fmt::format(
+                  "0 for no limit, or at least {} ({}), which every guest needs{}", least,
+                  info.description,
+                  info.quota == Quota::kMemory ? ". A size needs a unit, as in \"16MiB\"" : ""));
         }
         return;
       }
@@ -444,6 +431,21 @@ toml::table make_table(const toml::key& key, const toml::node& value) {
 }
 
 }  // namespace
+
+std::uint32_t least_usable(Quota quota) {
+  switch (quota) {
+    case Quota::kMemory:
+      return 32U << 10U;
+    case Quota::kNodeSize:
+      return 64;
+    case Quota::kPathMax:
+      return 32;
+    case Quota::kNodes:
+      return 5;
+    default:
+      return 0;
+  }
+}
 
 ConfigFiles split_settings(const ConfigFile& file) {
   constexpr int kMaxStatements = 1000;  // Bounds the delay from a file that is not a configuration.

@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <string_view>
 
+#include "daemon/config/file.hh"
 #include "daemon/config/values.hh"
 #include "daemon/logging/spdlog.hh"
 #include "protocol/error.hh"
@@ -271,7 +272,15 @@ bool reconfigure(const ReloadTargets& targets, const Config& next) {
                     after, result.error().text());
     }
   }
-  if (!changed && !next.files.empty()) {
+  bool has_override = false;
+  const auto assignments = config::list_assignments(next.files);
+  for (const config::Assignment& each : assignments.value_or(std::vector<config::Assignment>())) {
+    if (each.overridden_at.empty()) continue;
+    has_override = true;
+    spdlog::info("configuration: {} overrides '{}' in {}", each.overridden_at, each.key,
+                 each.location);
+  }
+  if (!changed && !has_override && !next.files.empty()) {
     spdlog::info("configuration: every setting in {} is in effect", config::file_names(next.files));
   }
   return is_incomplete;

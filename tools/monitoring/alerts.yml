@@ -190,8 +190,9 @@ groups:
         annotations:
           summary: VM {{ $labels.name }} on {{ $labels.instance }} has failed ({{ $labels.kind }})
           description: >-
-            It crashed, or failed to start. On that host, `vxs why {{ $labels.name }}` shows the
-            cause. If the VM has been started again, `vxs status` names the instance that failed.
+            It crashed, or failed to start. On that host, `vxs why '{{ $labels.name }}'` shows the
+            cause. If the VM has been started again, or has an unusual name, use the command that
+            `vxs status` prints.
 
       - alert: XenstoreChangeNotApplied
         expr: vxenstored_problem{problem="change-not-applied"} == 1

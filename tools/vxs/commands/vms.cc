@@ -316,7 +316,8 @@ class VmLister {
     if (start.is_inferred) duration = vm.has_times ? '>' + duration : "-";
     if (elapsed_us < 0) duration = "-";  // The clock was set back.
     std::string state = escape_line_breaks(diagnosis.describe_state());
-    if (diagnosis.cause() == nullptr) state += describe_originator(vm);
+    if (diagnosis.cause() == nullptr || vm.cutoff.kind == diagnosis::Cutoff::Kind::kRemoved)
+      state += describe_originator(vm);
     const diagnosis::Finding* const cause = diagnosis.cause();
     const bool is_loop = cause != nullptr && cause->cause == diagnosis::Cause::kCrashLoop;
     if (is_loop ||

@@ -57,9 +57,14 @@ std::array<Originator, 3> find_originators(const diagnosis::Lifecycle& vm) {
   std::optional<diagnosis::Stamp> request;
   if (!vm.requests.empty()) request = vm.requests.back().requested_at;
   const bool is_removed = vm.ended_at && !vm.has_outlived_nodes;
+  // The toolstack that started a VM also removes it after a failure or a shutdown.
+  const bool is_cleanup =
+      vm.shut_down_at || (vm.removed_at && vm.removed_at->actor == vm.created_at.actor &&
+                          vm.cutoff.kind == diagnosis::Cutoff::Kind::kAborted);
   return {describe_action("started_by", "Started", vm.created_at),
           describe_action("shutdown_requested_by", "Shutdown requested", request),
-          describe_action("destroyed_by", "Destroyed", is_removed ? vm.removed_at : std::nullopt)};
+          describe_action("destroyed_by", is_cleanup ? "Cleaned up" : "Destroyed",
+                          is_removed ? vm.removed_at : std::nullopt)};
 }
 
 }  // namespace vxs::tools

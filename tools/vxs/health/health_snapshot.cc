@@ -237,7 +237,8 @@ Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common, client:
   health.losses = process::read_crash_record(process::loss_record_path(location.socket))
                       .value_or(process::CrashRecord());
   health.saved_state = find_saved_state(health);
-  if (daemon != nullptr) health.pending_changes = find_pending_changes(*daemon, location.socket);
+  if (daemon != nullptr)
+    health.pending_changes = find_pending_changes(*daemon, location.socket, !location.config_error);
   health.restart_advice = find_restart_advice(location.socket);
   health.ha_store = take_ha_snapshot(location, publish);
   health.pool = client::read_pool_status(location.socket, location.is_in_pool);

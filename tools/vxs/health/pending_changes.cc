@@ -23,7 +23,7 @@ namespace {
 constexpr const char* kLauncher = "/usr/lib/vxenstored/launch";
 constexpr const char* kReload = "'systemctl reload vxenstored' or send SIGHUP to the daemon";
 
-std::optional<PendingChange> compare_files(const client::Status& daemon) {
+std::optional<PendingChange> compare_files(const client::Status& daemon, bool are_valid) {
   if (!daemon.config_path || daemon.config_error) return std::nullopt;
   const std::string& path = *daemon.config_path;
   std::error_code ignored;
@@ -39,7 +39,7 @@ std::optional<PendingChange> compare_files(const client::Status& daemon) {
     return std::nullopt;
   // A file that is unreadable or malformed is reported as an invalid configuration.
   const auto files = config::read_config_files(path, false);
-  if (!files || !config::list_assignments(*files) ||
+  if (!are_valid || !files || !config::list_assignments(*files) ||
       config::settings_digest(*files) == daemon.config_digest)
     return std::nullopt;
   return PendingChange{"The configuration files have changed since the daemon read them.",
@@ -57,9 +57,9 @@ std::string other_boot_daemon(const std::string& socket) {
 }  // namespace
 
 std::vector<PendingChange> find_pending_changes(const client::Status& daemon,
-                                                const std::string& socket) {
+                                                const std::string& socket, bool are_files_valid) {
   std::vector<PendingChange> changes;
-  if (auto change = compare_files(daemon)) changes.push_back(*std::move(change));
+  if (auto change = compare_files(daemon, are_files_valid)) changes.push_back(*std::move(change));
   if (daemon.config_next_boot) {
     changes.push_back({fmt::format("These changed settings are not in force: {}.",
                                    fmt::join(*daemon.config_next_boot, ", ")),

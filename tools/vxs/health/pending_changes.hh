@@ -14,6 +14,7 @@ struct PendingChange {
 
 /// `socket` is the daemon's. Reads its configuration files, and asks how the host boots.
 [[nodiscard]] std::vector<PendingChange> find_pending_changes(const client::Status& daemon,
-                                                              const std::string& socket);
+                                                              const std::string& socket,
+                                                              bool are_files_valid);
 
 }  // namespace vxs::tools

@@ -7,10 +7,10 @@
 #include <type_traits>
 
 #include "daemon/client/query/queries.hh"
+#include "protocol/escape.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
 #include "store/base/version.hh"
-#include "store/history/format/message_parts.hh"
 #include "store/history/reader/revision.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/suggested_command.hh"
@@ -632,7 +632,7 @@ class ProblemFinder {
     }
     for (const FailedVm& vm : *health_.failed_vms) {
       add("vm-failed",
-          fmt::format("{} {} at {} ({}).", store::format_vm_name(vm.name),
+          fmt::format("{} {} at {} ({}).", protocol::escaped(vm.name),
                       vm.has_crashed ? "crashed" : "failed to start",
                       format_time_to_second(vm.time_us), vm.kind),
           fmt::format("Run 'vxs why {}' to see the cause.", vm.operand), vm.time_us);

@@ -30,7 +30,12 @@ Result<std::shared_ptr<LauncherFilter>> LauncherFilter::resolve(
   auto filter = std::make_shared<LauncherFilter>(repository);
   if (text.ends_with(".service") || text.ends_with(".scope")) filter->unit_ = text;
   filter->login_ = login_uid(text);
-  VXS_TRY(filter->find_children(text));
+  // The kernel keeps only the start of a program's file name.
+  constexpr std::size_t kMaxCommandBytes = 15;
+  const std::string_view name = text.starts_with('/') ? text.substr(text.rfind('/') + 1) : text;
+  VXS_TRY(filter->find_children(name));
+  if (filter->parent_.empty() && name.size() > kMaxCommandBytes && filter->unit_.empty())
+    VXS_TRY(filter->find_children(name.substr(0, kMaxCommandBytes)));
   if (filter->is_indexed() && filter->parent_.empty()) filter.reset();
   return filter;
 }

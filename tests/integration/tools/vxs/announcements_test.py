@@ -112,7 +112,7 @@ class ReplyWaitTest(HostTest):
 class OriginatorTest(HostTest):
     def test_names_the_script_that_ran_the_client(self):
         guest = self.host.start_vm("web")
-        script = self.host.dir / "nightly-cleanup"
+        script = self.host.dir / "nightly-cleanup.sh"
         script.write_text(f"#!/bin/sh\n{sys.executable} -c \"$1\"\nexit\n")
         script.chmod(0o755)
         # Only the first change of a connection records its parent.
@@ -125,7 +125,7 @@ class OriginatorTest(HostTest):
         self.host.write("/other", 1)
         self.assertRegex(self.host.vxs("why", "web").stdout, r"Destroyed by \S+, run by\s+nightly-cleanup\[")
         self.assertIn("(via nightly-cleanup)", self.host.vxs("vms").stdout)
-        changes = self.host.vxs("--json", "log", "--by", "nightly-cleanup").stdout.splitlines()
+        changes = self.host.vxs("--json", "log", "--by", script.name).stdout.splitlines()
         self.assertEqual([json.loads(line)["paths"][0] for line in changes], [guest.home, "/first"])
         report = self.host.dir / "report.tar.gz"
         self.host.vxs("report", "web", "-o", report)
@@ -139,6 +139,11 @@ class PendingChangeTest(HostTest):
     def reload(self, expected):
         self.host.supervisor.send_signal(signal.SIGHUP)
         wait_until(lambda: re.fullmatch(expected, self.pending()), "the daemon has reloaded")
+
+    def test_check_refuses_an_unusable_quota_in_an_option(self):
+        result = subprocess.run([BUILD / "daemon/vxenstored", "--config", "/dev/null", "--check-config", "-Q",
+                                 "memory=16"], capture_output=True, text=True, check=False)
+        self.assertIn("every guest needs", result.stderr)
 
     def test_edited_and_deleted_file(self):
         file, original = self.host.dir / "config", self.host.config_text()
