@@ -42,9 +42,6 @@ struct Assignment {
 /// that have a syntax error, and those below a table header that has one.
 [[nodiscard]] ConfigFiles split_settings(const ConfigFile& file);
 
-/// Below this, a guest cannot even acknowledge a request to shut down.
-[[nodiscard]] std::uint32_t least_usable(Quota quota);
-
 /// Returns a checksum of the daemon's settings in `files`. It ignores comments, layout and the
 /// tables of a pool.
 [[nodiscard]] std::uint64_t settings_digest(const ConfigFiles& files);

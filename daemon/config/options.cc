@@ -23,6 +23,7 @@
 
 #include "daemon/config/file.hh"
 #include "daemon/config/pool_settings.hh"
+#include "daemon/config/quota_minimums.hh"
 #include "daemon/config/runtime_directory.hh"
 #include "daemon/config/values.hh"
 #include "protocol/escape.hh"
@@ -560,14 +561,8 @@ std::optional<EarlyExit> check_config(int argc, const char* const* argv,
     return config_error("invalid state-dir '" + config->state_dir + "': not a directory");
   if (const auto usable = check_runtime_paths(*config); !usable)
     return config_error(usable.error().text());
-  // The daemon itself accepts such an option, as C xenstored does.
-  for (const QuotaInfo& info : quota_infos()) {
-    const std::uint32_t limit = config->quotas[info.quota], least = least_usable(info.quota);
-    if (limit != 0 && limit < least) {
-      return config_error(fmt::format("invalid quota {}={}: every guest needs at least {}",
-                                      info.name, limit, least));
-    }
-  }
+  if (const auto unusable = find_unusable_quotas(config->quotas, config->files); !unusable.empty())
+    return config_error(unusable.front().message);
   if (const auto error = find_pool_error(config->files)) return config_error(*error);
   if (const auto error = find_missing_pool_file(*assignments)) return config_error(*error);
   const std::string prefix = std::string(kProgram) + ": ";

@@ -1,8 +1,10 @@
 #include "daemon/reload/config_loader.hh"
 
+#include <algorithm>
 #include <filesystem>
 #include <utility>
 
+#include "daemon/config/quota_minimums.hh"
 #include "daemon/config/runtime_directory.hh"
 #include "daemon/config/salvage.hh"
 #include "daemon/logging/spdlog.hh"
@@ -29,14 +31,26 @@ bool has_entry(const std::string& path) {
   return exists(std::filesystem::symlink_status(path, ignored));
 }
 
+/// --check-config refuses such a quota. Here it must not prevent a boot or a live update, nor stop
+/// the history. An option is accepted, as C xenstored accepts it.
+config::Config without_unusable_quotas(config::Config config) {
+  if (config.xen == config::XenMode::kOff) return config;  // There are no guests.
+  for (const auto& unusable : config::find_unusable_quotas(config.quotas, config.files)) {
+    if (!unusable.is_from_file) continue;
+    config.quotas[unusable.quota] = config::quota_info(unusable.quota).default_value;
+    config.warnings.push_back(unusable.message + "; using the default");
+  }
+  return config;
+}
+
 }  // namespace
 
 Result<config::Config, config::EarlyExit> ConfigLoader::read() const {
-  return config::parse_config(argc_, argv_, environment_);
+  return config::parse_config(argc_, argv_, environment_).map(without_unusable_quotas);
 }
 
 Result<config::Config> ConfigLoader::parse(const config::ConfigFiles& files) const {
-  return config::reparse_config(argc_, argv_, environment_, files);
+  return config::reparse_config(argc_, argv_, environment_, files).map(without_unusable_quotas);
 }
 
 std::optional<config::Config> ConfigLoader::salvage(const std::string& fault) const {
@@ -160,7 +174,8 @@ bool ConfigLoader::reload(const ReloadTargets& targets, supervisor::Client& supe
   const bool is_repair = config::fault_of(targets.config.files).has_value();
   const auto next = fetch_files(supervisor).and_then([&](const config::ConfigFiles& current) {
     if (is_repair) return parse(current);  // Removing an invalid file also repairs it.
-    return config::reparse_config(argc_, argv_, environment_, current, targets.config.files);
+    return config::reparse_config(argc_, argv_, environment_, current, targets.config.files)
+        .map(without_unusable_quotas);
   });
   if (!next) {
     spdlog::error(
@@ -171,6 +186,10 @@ bool ConfigLoader::reload(const ReloadTargets& targets, supervisor::Client& supe
   }
   if (is_repair) return true;  // Only a new daemon can open the history.
   if (next->files.empty() && targets.config.files.empty()) return false;
+  for (const std::string& warning : next->warnings) {
+    if (std::ranges::count(targets.config.warnings, warning) == 0) spdlog::warn("{}", warning);
+  }
+  targets.config.warnings = next->warnings;
   targets.config.files = next->files;
   // Save before applying, so that a value that is logged as changed survives a crash.
   save(targets.config, supervisor);

@@ -11,6 +11,7 @@
 
 #include "daemon/config/config_files.hh"
 #include "daemon/config/file.hh"
+#include "daemon/config/quota_minimums.hh"
 #include "daemon/config/runtime_directory.hh"
 #include "store/base/subprocess.hh"
 #include "store/base/text.hh"
@@ -46,6 +47,17 @@ std::optional<PendingChange> compare_files(const client::Status& daemon, bool ar
                        fmt::format("Run {}.", kReload)};
 }
 
+std::vector<config::UnusableQuota> find_ignored_quotas(const client::Status& daemon) {
+  if (!daemon.rings || !daemon.config_path) return {};
+  std::error_code ignored;
+  if (std::filesystem::is_other(*daemon.config_path, ignored)) return {};  // A pipe could block.
+  const auto files = config::read_config_files(*daemon.config_path, false);
+  if (!files) return {};
+  const auto parsed = config::parse_files(*files, {});
+  if (!parsed) return {};
+  return config::find_unusable_quotas(parsed->quotas, *files);
+}
+
 /// Returns the daemon that the host's launcher selects, or "" if that is vxenstored or unknown.
 std::string other_boot_daemon(const std::string& socket) {
   const std::string directory = std::filesystem::path(socket).lexically_normal().parent_path();
@@ -60,6 +72,10 @@ std::vector<PendingChange> find_pending_changes(const client::Status& daemon,
                                                 const std::string& socket, bool are_files_valid) {
   std::vector<PendingChange> changes;
   if (auto change = compare_files(daemon, are_files_valid)) changes.push_back(*std::move(change));
+  for (const config::UnusableQuota& quota : find_ignored_quotas(daemon)) {
+    changes.push_back({fmt::format("The daemon ignores a setting: {}.", quota.message),
+                       fmt::format("Correct or remove it, and run {}.", kReload)});
+  }
   if (daemon.config_next_boot) {
     changes.push_back({fmt::format("These changed settings are not in force: {}.",
                                    fmt::join(*daemon.config_next_boot, ", ")),

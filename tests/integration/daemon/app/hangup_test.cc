@@ -110,22 +110,23 @@ class Hangup : public testing::Test {
 };
 
 TEST_F(Hangup, I9_ReloadedQuotasApplyImmediatelyAndSurviveCrash) {
-  start("[quota]\nwatches = 1\n");
+  start("[quota]\nwatches = 7\n");
   FakeGuest guest1 = guest(1);
   FakeGuest guest2 = guest(2);
   EXPECT_EQ(set_quota({"2", "watches", "1"}), "");
-  EXPECT_EQ(watch(guest1, "1"), "");
+  for (const char* const token : {"1", "a", "b", "c", "d", "e", "f"})
+    EXPECT_EQ(watch(guest1, token), "");
   EXPECT_EQ(watch(guest1, "2"), "ENOSPC");
   EXPECT_EQ(watch(guest2, "1"), "");
   const std::string messages =
-      reload("[quota]\nwatches = 2\n[quota-soft]\nmemory = 9\n", "quota-soft.memory");
-  EXPECT_THAT(messages, HasSubstr("quota.watches: 1 -> 2\n"));
+      reload("[quota]\nwatches = 8\n[quota-soft]\nmemory = 9\n", "quota-soft.memory");
+  EXPECT_THAT(messages, HasSubstr("quota.watches: 7 -> 8\n"));
   EXPECT_THAT(messages, HasSubstr("quota-soft.memory: 6291456 -> 9\n"));
   EXPECT_EQ(watch(guest1, "2"), "");
   for (int i = 0; i < 2; ++i) {
     EXPECT_EQ(watch(guest1, "3"), "ENOSPC");
     EXPECT_EQ(watch(guest2, "2"), "ENOSPC") << "the per-domain override still applies";
-    EXPECT_EQ(daemon_quota("watches"), "2");
+    EXPECT_EQ(daemon_quota("watches"), "8");
     EXPECT_EQ(daemon_quota("soft-memory"), "9");
     daemon_->kill_daemon();
   }
@@ -188,9 +189,9 @@ TEST_F(Hangup, ReloadChangesLogLevel) {
                   daemon_->socket_path() + "\n"));
   // The quota change is logged at info level, which this reload disables, so do not wait for a log
   // line.
-  (void)reload("log-level = 'warning'\n[quota]\nnodes = 7\n", "");
-  ASSERT_TRUE(eventually([&] { return daemon_quota("nodes") == "7"; }));
-  (void)reload("log-level = 'debug'\n[quota]\nnodes = 7\n", "log-level: warning -> debug");
+  (void)reload("log-level = 'warning'\n[quota]\nnodes = 70\n", "");
+  ASSERT_TRUE(eventually([&] { return daemon_quota("nodes") == "70"; }));
+  (void)reload("log-level = 'debug'\n[quota]\nnodes = 70\n", "log-level: warning -> debug");
   EXPECT_THAT(daemon_->output(), Not(HasSubstr("quota.nodes")));
   EXPECT_THAT(daemon_->output(), Not(HasSubstr("start-up took")));
   daemon_->kill_daemon();
@@ -201,14 +202,14 @@ TEST_F(Hangup, I9_ReportsSettingsThatRequireRestart) {
   start("");
   const std::string other_socket = dir_.path() + "/socket";
   const std::string messages =
-      reload("socket = '" + other_socket + "'\nhistory.storage = 'memory'\n[quota]\nnodes = 7\n",
-             "quota.nodes: 8192 -> 7");
+      reload("socket = '" + other_socket + "'\nhistory.storage = 'memory'\n[quota]\nnodes = 70\n",
+             "quota.nodes: 8192 -> 70");
   EXPECT_THAT(messages, HasSubstr("socket: \"" + daemon_->socket_path() + "\" -> \"" +
                                   other_socket + "\" takes effect at the next boot\n"));
   EXPECT_THAT(messages,
               HasSubstr("history.storage: disk -> memory takes effect at the next boot\n"));
   EXPECT_NE(::access(other_socket.c_str(), F_OK), 0);
-  EXPECT_EQ(daemon_quota("nodes"), "7");
+  EXPECT_EQ(daemon_quota("nodes"), "70");
 }
 
 // --- Configuration after a daemon crash ---
@@ -238,11 +239,11 @@ TEST_F(Hangup, Bug_CrashDoesNotApplyRestartOnlySettings) {
   const std::string other_socket = dir_.path() + "/socket";
   WireClient client(daemon_->socket_path());
   EXPECT_EQ(write(client, "/a", "v"), "");
-  write_file("socket = '" + other_socket + "'\n[quota]\nnodes = 7\n");
+  write_file("socket = '" + other_socket + "'\n[quota]\nnodes = 70\n");
   for (int i = 0; i < 2; ++i) {
     daemon_->kill_daemon();
     EXPECT_EQ(read(client, "/a"), "v");
-    EXPECT_EQ(daemon_quota("nodes"), "7");
+    EXPECT_EQ(daemon_quota("nodes"), "70");
     EXPECT_NE(::access(other_socket.c_str(), F_OK), 0);
     EXPECT_TRUE(wait_for_log("socket: ") && wait_for_log("takes effect at the next boot"))
         << daemon_->output();

@@ -296,13 +296,6 @@ TEST_F(File, RejectsUnreadableFile) {
   EXPECT_THAT(parse_error({"--config", dir_.path()}), HasSubstr("cannot read "));
 }
 
-TEST_F(File, RejectsQuotasThatNoGuestCanWorkWith) {
-  for (const std::string setting :
-       {"memory = 16", "memory = 16384", "nodes = 1", "node-size = 4", "path-max = 1"})
-    EXPECT_THAT(file_error("[quota]\n" + setting + "\n"), HasSubstr("which every guest needs"));
-  EXPECT_EQ(parse_valid({"--config", write_file("quota.memory = 0\n")}).quotas[Quota::kMemory], 0U);
-}
-
 TEST_F(File, ReloadKeepsCommandLineOverrides) {
   const std::vector<std::string> line{"--config", write_file("[quota]\nnodes = 10\nwatches = 1\n"),
                                       "-E", "50"};
