@@ -74,8 +74,10 @@ void add_installation_status(const StatusSources& sources, client::Status& statu
     status.config_main_file = config.config_file;
   if (auto names = sources.settings_for_next_boot(); !names.empty())
     status.config_next_boot = std::move(names);
-  if (auto path = supervisor::upgraded_binary_path(); !path.empty())
-    status.replaced_program = std::move(path);
+  std::string replaced = supervisor::upgraded_binary_path();
+  if (replaced.empty() && sources.history != nullptr)
+    replaced = sources.history_program.replaced_path();
+  if (!replaced.empty()) status.replaced_program = std::move(replaced);
 }
 
 std::uint64_t count_running_vms(const Domains& domains) {

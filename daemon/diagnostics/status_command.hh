@@ -41,7 +41,8 @@ struct StatusSources {
   const RingServer* rings;           ///< null without Xen
   const Lease* lease;                ///< null except in an HA store
   history::HistoryProcess* history;  ///< null if no history is written
-  std::string user;                  ///< confinement::User::name
+  const history::HistoryProgram& history_program;
+  std::string user;  ///< confinement::User::name
   bool is_state_directory_hung = false;
 };
 

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <history.pb.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <array>
@@ -14,6 +15,7 @@
 
 #include "daemon/logging/spdlog.hh"
 #include "daemon/supervisor/protocol/elf_note.hh"
+#include "daemon/supervisor/protocol/handover.hh"
 #include "daemon/supervisor/protocol/message.hh"
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
@@ -77,6 +79,16 @@ HistoryProgram::HistoryProgram(const config::Config& config, supervisor::SubmitR
 std::string HistoryProgram::own_directory() {
   std::error_code ignored;
   return std::filesystem::read_symlink("/proc/self/exe", ignored).parent_path();
+}
+
+std::string HistoryProgram::replaced_path() const {
+  const std::string path = own_directory() + '/' + kFileName;
+  struct stat running {};
+  struct stat installed {};
+  const bool is_replaced =
+      ::fstat(fd(), &running) == 0 && ::stat(path.c_str(), &installed) == 0 &&
+      supervisor::file_identity(running) != supervisor::file_identity(installed);
+  return is_replaced ? path : "";
 }
 
 Result<HistoryProgram::Child> HistoryProgram::start(pb::Task task, int file) const {

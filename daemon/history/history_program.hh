@@ -38,6 +38,9 @@ class HistoryProgram {
   /// REQUIRES: fd() < 0.
   [[nodiscard]] const Error& error() const noexcept { return binary_.error(); }
 
+  /// Returns the path of the installed program if that is no longer this binary, and otherwise "".
+  [[nodiscard]] std::string replaced_path() const;
+
   struct Child {
     supervisor::RemoteProcess process;
     Channel channel;
