@@ -33,6 +33,11 @@ std::string libxl_path(DomId domid, std::string_view key) {
 
 std::string xenops_path(DomId domid) { return "/xenops/domain/" + std::to_string(domid); }
 
+std::string xapi_device_path(std::string_view uuid, std::string_view device_class,
+                             std::string_view id) {
+  return join_components("/xapi", {uuid, "private", device_class, id});
+}
+
 std::string vm_path(std::string_view uuid, std::string_view key) {
   return join_components(std::string(kVmPrefix).append(uuid), {key});
 }

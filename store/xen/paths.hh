@@ -26,6 +26,9 @@ inline constexpr std::string_view kBackendPrefix = "backend/";
 [[nodiscard]] std::string libxl_path(DomId domid, std::string_view key = {});
 /// Returns "/xenops/domain/5".
 [[nodiscard]] std::string xenops_path(DomId domid);
+/// Returns xenopsd's private record of a device, "/xapi/UUID/private/vif/0".
+[[nodiscard]] std::string xapi_device_path(std::string_view uuid, std::string_view device_class,
+                                           std::string_view id);
 /// Returns "/vm/UUID", or the node `key` below it.
 [[nodiscard]] std::string vm_path(std::string_view uuid, std::string_view key = {});
 /// Returns "/local/domain/0/device-model/5".

@@ -13,6 +13,7 @@
 #include "store/xen/device.hh"
 #include "store/xen/paths.hh"
 #include "store/xen/uuid.hh"
+#include "tools/vxs/context/missing.hh"
 #include "tools/vxs/diagnosis/live_tree.hh"
 
 namespace vxs::tools {
@@ -32,6 +33,24 @@ void keep_duplicates(auto& owners) {
   for (const std::string& identity : unique) owners.erase(identity);
 }
 
+/// Returns "" if the domain has no UUID of its own.
+Result<std::string> read_domain_uuid(const reader::TreeView& tree, DomId domid) {
+  const std::string link =
+      VXS_TRY(read_whole_value(tree, tree.root(), xen::domain_path(domid, "vm")));
+  std::string_view uuid = link;
+  const bool is_valid = consume_prefix(uuid, xen::kVmPrefix) && xen::is_uuid(uuid) &&
+                        uuid.find_first_not_of("0-") != std::string_view::npos;
+  return std::string(is_valid ? uuid : "");
+}
+
+/// xenopsd keeps the bridge in its private record of the device, instead of the backend.
+Result<std::string> read_xenopsd_bridge(const reader::TreeView& tree, DomId domid,
+                                        std::string_view id) {
+  const std::string uuid = VXS_TRY(read_domain_uuid(tree, domid));
+  if (uuid.empty()) return "";
+  return read_whole_value(tree, tree.root(), xen::xapi_device_path(uuid, "vif", id) + "/bridge");
+}
+
 }  // namespace
 
 Result<DuplicateFinder::Owners> DuplicateFinder::read_uuids() const {
@@ -42,11 +61,8 @@ Result<DuplicateFinder::Owners> DuplicateFinder::read_uuids() const {
   for (const auto& [name, node] : domains) {
     const auto domid = parse_integer<DomId>(name);
     if (!domid || node.kind != reader::HistoryNode::Kind::kDirectory) continue;
-    const std::string link = VXS_TRY(read_whole_value(tree_, node.id, "/vm"));
-    std::string_view uuid = link;
-    if (consume_prefix(uuid, xen::kVmPrefix) && xen::is_uuid(uuid) &&
-        uuid.find_first_not_of("0-") != std::string_view::npos)
-      owners.emplace(fmt::format("the UUID {}", uuid), Owner{*domid, ""});
+    const std::string uuid = VXS_TRY(read_domain_uuid(tree_, *domid));
+    if (!uuid.empty()) owners.emplace(fmt::format("the UUID {}", uuid), Owner{*domid, ""});
   }
   keep_duplicates(owners);
   return owners;
@@ -67,13 +83,21 @@ Result<std::string> DuplicateFinder::read_address(DomId host, DomId domid,
   }
   std::string mac = VXS_TRY(read_whole_value(tree_, settings, "/mac"));
   for (char& c : mac) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-  if (std::ranges::count(mac, ':') != 5 || mac == kQubesAddress) return "";
-  const std::string bridge = VXS_TRY(read_whole_value(tree_, settings, "/bridge"));
+  if (mac.empty() || mac == kQubesAddress) return "";
+  std::string bridge = VXS_TRY(read_whole_value(tree_, settings, "/bridge"));
   // libxl writes its default bridge also for the scripts that use none.
   const std::string script = VXS_TRY(read_whole_value(tree_, settings, "/script"));
-  if (bridge.empty() || script.ends_with("vif-nat") ||
-      script.find("vif-route") != std::string::npos ||
-      VXS_TRY(read_whole_value(tree_, backend.node.id, "/online")) != "1")
+  if (script.ends_with("vif-nat") || script.find("vif-route") != std::string::npos) return "";
+  if (std::ranges::count(mac, ':') != 5) {
+    // A report gives equal addresses the same placeholder, but also hides the address of Qubes OS
+    // and the names of other scripts than Xen's.
+    const bool is_bridged =
+        bridge.empty() || script.ends_with("vif-bridge") || script.ends_with("vif-openvswitch");
+    if (!is_bridged || !is_report(tree_.repository())) return "";
+  }
+  if (bridge.empty() && host == 0)
+    bridge = VXS_TRY(read_xenopsd_bridge(tree_, domid, backend.name));
+  if (bridge.empty() || VXS_TRY(read_whole_value(tree_, backend.node.id, "/online")) != "1")
     return "";
   return fmt::format("the MAC address {} on {}", mac, bridge);
 }

@@ -119,6 +119,40 @@ class LeftoversTest(unittest.TestCase):
             self.host.write(f"/local/domain/0/backend/vif/{domid}/0/mac", "00:16:3e:5e:6c:00")  # Qubes OS
         self.assertEqual(self.causes("why"), {})
 
+    def test_report_shows_a_duplicate_mac_address_but_not_that_of_qubes_os(self):
+        for mac, script, causes in (("00:16:3e:00:00:0a", "vif-bridge", {1: "duplicate_mac", 2: "duplicate_mac"}),
+                                    ("00:16:3e:5e:6c:00", "vif-route-qubes", {})):
+            for domid in 1, 2:
+                for key, value in {"mac": mac, "bridge": "xenbr0", "script": f"/etc/xen/scripts/{script}"}.items():
+                    self.host.write(f"/local/domain/0/backend/vif/{domid}/0/{key}", value)
+            # With a duplicate, the report on one VM includes the other.
+            report = self.host.dir / f"{script}.tar.gz"
+            self.host.vxs("report", *(["a"] if causes else []), "-o", report)
+            self.assertEqual(self.causes("-R", report, "why"), causes)
+            self.assertNotIn(mac, self.host.vxs("-R", report, "why", "dom1", check=False).stdout)
+
+    def test_duplicate_mac_address_under_xenopsd(self):
+        for guest in self.a, self.b:
+            uuid = f"8d3f2a10-0000-4000-8000-00000000000{guest.domid}"
+            bridge = f"/xapi/{uuid}/private/vif/0/bridge"
+            self.host.write(f"{guest.home}/vm", f"/vm/{uuid}")
+            self.host.write(f"/local/domain/0/backend/vif/{guest.domid}/0/mac", "00:16:3e:00:00:0a")
+            self.host.write(bridge, "xenbr0")
+        self.assertEqual(self.causes("why"), {1: "duplicate_mac", 2: "duplicate_mac"})
+        self.host.write(bridge, "xapi1")
+        self.assertEqual(self.causes("why"), {})
+
+    def test_driver_domain_cannot_forge_a_duplicate_mac_address(self):
+        driver = self.host.start_vm("net")
+        for guest in self.a, self.b:
+            back, record = f"{driver.home}/backend/vif/{guest.domid}/1", f"/libxl/{guest.domid}/device/vif/1"
+            nodes = {"backend": back, "bridge": "br0", "mac": "00:16:3e:00:00:01", "online": 1, "state": 4}
+            self.host.create((f"{guest.home}/device/vif/1", guest.domid, 0, nodes), (back, driver.domid, 0, nodes),
+                             (record, 0, 0, nodes | {"mac": f"00:16:3e:00:00:0{guest.domid}"}))
+        self.assertEqual(self.causes("why"), {})
+        self.host.write(f"{record}/mac", "00:16:3e:00:00:01")
+        self.assertEqual(self.causes("why"), {1: "duplicate_mac", 2: "duplicate_mac"})
+
     def test_duplicate_uuid_ends_with_the_copy(self):
         _, copy = (self.host.start_vm(name, vm_uuid="8d3f2a10-0000-4000-8000-000000000001") for name in "cd")
         self.assertEqual(self.causes("why"), {3: "duplicate_uuid", 4: "duplicate_uuid"})

@@ -221,6 +221,7 @@ class Replayer {
     } else if (role.kind == Kind::kDomain) {
       apply_domain_node(role.key, change.value, stamp);
     } else if (role.kind == Kind::kDomainType) {
+      vm_.has_libxl_type = true;
       set_type(change.value);
     } else if (role.kind == Kind::kGuestAgent) {
       if (is_guest(stamp)) vm_.guest_agent_at = stamp;

@@ -78,6 +78,7 @@ struct Lifecycle {
   std::string uuid;  ///< Empty if unknown.
   bool is_hvm = false;
   Toolstack toolstack = Toolstack::kXl;
+  bool has_libxl_type = false;  ///< libxl records the type when it creates the domain path.
 
   // The start.
   Stamp created_at;                     ///< Its actor is the toolstack, unless it is inferred.
