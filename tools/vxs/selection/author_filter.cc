@@ -50,7 +50,6 @@ Result<AuthorName> AuthorName::resolve(const reader::Repository& repository,
   AuthorName filter(text);
   if (filter.prefix_) filter.labels_ = std::make_shared<reader::VmLabels>(repository);
   if (filter.vm_ || filter.prefix_) return filter;
-  filter.launcher_ = VXS_TRY(LauncherFilter::resolve(repository, filter.text_));
   const auto vm = find_vm(repository, text);
   if (vm) {
     filter.vm_ = *vm;
@@ -60,6 +59,9 @@ Result<AuthorName> AuthorName::resolve(const reader::Repository& repository,
                                  text.find_first_of("/@#") != std::string_view::npos;
     if (!is_syntax_error) return tl::make_unexpected(vm.error());
   }
+  const bool has_other_meaning = filter.vm_ || !filter.process_.pid.empty() ||
+                                 text == kKernelAuthor || text == "daemon" || text == "unknown";
+  filter.launcher_ = VXS_TRY(LauncherFilter::resolve(repository, filter.text_, has_other_meaning));
   return filter;
 }
 

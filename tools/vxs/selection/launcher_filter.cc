@@ -4,6 +4,7 @@
 #include <pwd.h>
 
 #include "store/base/text.hh"
+#include "store/history/reader/boundary.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/requests.hh"
@@ -23,10 +24,22 @@ std::string login_uid(std::string_view text) {
   return std::to_string(user->pw_uid);
 }
 
+void report_missing_launchers(const reader::Repository& repository) {
+  repository.report({reader::Limit::Kind::kSearch,
+                     "--by cannot match the parent, unit or user of a connection whose first "
+                     "change is no longer in the history"});
+}
+
+Result<bool> has_expired_changes(const reader::Repository& repository) {
+  const auto head = repository.main_head();
+  if (!head) return false;  // The query itself reports this.
+  return !VXS_TRY(reader::find_removed(repository, *head)).empty();
+}
+
 }  // namespace
 
 Result<std::shared_ptr<LauncherFilter>> LauncherFilter::resolve(
-    const reader::Repository& repository, std::string_view text) {
+    const reader::Repository& repository, std::string_view text, bool has_other_meaning) {
   auto filter = std::make_shared<LauncherFilter>(repository);
   if (text.ends_with(".service") || text.ends_with(".scope")) filter->unit_ = text;
   filter->login_ = login_uid(text);
@@ -36,6 +49,11 @@ Result<std::shared_ptr<LauncherFilter>> LauncherFilter::resolve(
   VXS_TRY(filter->find_children(name));
   if (filter->parent_.empty() && name.size() > kMaxCommandBytes && filter->unit_.empty())
     VXS_TRY(filter->find_children(name.substr(0, kMaxCommandBytes)));
+  // The index finds a child only through its first commit, so matches() never sees the others.
+  const bool may_be_parent = !filter->parent_.empty() ||
+                             (filter->is_indexed() && !filter->is_client_ && !has_other_meaning);
+  if (may_be_parent && VXS_TRY(has_expired_changes(repository)))
+    report_missing_launchers(repository);
   if (filter->is_indexed() && filter->parent_.empty()) filter.reset();
   return filter;
 }
@@ -65,6 +83,7 @@ Result<void> LauncherFilter::find_children(std::string_view parent) {
     for (const reader::HistoryCommit& record : reader::expand_records(*commit)) {
       const std::string_view peer = record.message.connection.peer;
       if (store::process_field(peer, "command") == parent) {
+        is_client_ = true;
         child_keys_.clear();
         return false;
       }
@@ -95,6 +114,7 @@ bool LauncherFilter::matches(const reader::HistoryCommit& commit) {
   const auto [entry, is_new] = connections_.try_emplace(first_seq);
   if (is_new) {
     const auto first = reader::read_record(repository_, first_seq);
+    if (!first || first->started_by().empty()) report_missing_launchers(repository_);
     entry->second = first && matches_trailer(first->started_by());
   }
   return entry->second;

@@ -21,12 +21,14 @@ class LauncherFilter {
   /// `text` is a unit such as "cron.service", a user name, "login=UID", or the escaped command of a
   /// parent. Returns null if it is none of them. A program that is itself a client does not stand
   /// for its children, so that xl does not select QEMU. `repository` must outlive the result.
+  /// Unless `has_other_meaning`, reports a limit if expired commits may have named it as a parent.
   /// Errors: kIo.
   [[nodiscard]] static Result<std::shared_ptr<LauncherFilter>> resolve(
-      const store::reader::Repository& repository, std::string_view text);
+      const store::reader::Repository& repository, std::string_view text, bool has_other_meaning);
 
   explicit LauncherFilter(const store::reader::Repository& repository) : repository_(repository) {}
 
+  /// Reports a limit if the history lacks the launcher of the commit's connection.
   [[nodiscard]] bool matches(const store::reader::HistoryCommit& commit);
   /// Whether every matching commit has a key that accepts() accepts.
   [[nodiscard]] bool is_indexed() const { return unit_.empty() && login_.empty(); }
@@ -41,6 +43,7 @@ class LauncherFilter {
   const store::reader::Repository& repository_;
   std::string parent_, unit_, login_;              ///< Empty if not selected.
   std::set<std::string, std::less<>> child_keys_;  ///< "pid=812" for each child of `parent_`.
+  bool is_client_ = false;                         ///< The program has connections of its own.
   std::map<Seq, bool> connections_;                ///< By their first record.
 };
 
