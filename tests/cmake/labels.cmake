@@ -22,7 +22,7 @@ function(vxs_test_labels variable test tier)
     "history_integration_test.(History(DamageTest|Faults|OverQuotaTest|SizeTest)|PackCompactionTest)"
     history_followers history_limits_test history_power_cut_test
     # The details of vxs, and the sweeps over all recordings.
-    "recordings(_boundary|_durations|_excerpts|_hints|_report)?"
+    "recordings(_announcements|_boundary|_durations|_excerpts|_hints|_report)?"
     archive_periods backup git_as_owner ingest_integration_test json_schema missing_history promtool_checks races_recording
     source_choice vxs_integration_test xen_tables)
   set(labels ${tier} ${ARGN})

@@ -1,11 +1,11 @@
-// usage: guest-relay MACHINE_DIRECTORY DOMID [hold|crash]
+// usage: guest-relay MACHINE_DIRECTORY DOMID [hold|crash|poweroff]
 //
 // A guest for the Python tests. It creates the domain and prints its store port. It then relays
 // each request from the socket on standard input to the ring, and returns the reply and the watch
 // events that precede it. It destroys the domain when the socket is closed.
 //
-// With `hold`, it only maps a page of an existing domain until its input ends. With `crash`,
-// it only makes such a domain crash.
+// With `hold`, it only maps a page of an existing domain until its input ends. With `crash` or
+// `poweroff`, it only shuts such a domain down.
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -51,6 +51,7 @@ int main(int argc, char** argv) {
   vxs::fakexen::Machine machine(argv[1]);
   const auto domid = static_cast<std::uint32_t>(std::stoul(argv[2]));
   if (argc == 4 && std::string(argv[3]) == "crash") return machine.shutdown(domid, kCrash) ? 0 : 1;
+  if (argc == 4 && std::string(argv[3]) == "poweroff") return machine.shutdown(domid, 0) ? 0 : 1;
   if (argc == 4) {
     void* const page = machine.map_page(domid, true).value();
     std::cout << "mapped\n" << std::flush;

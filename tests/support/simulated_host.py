@@ -222,6 +222,13 @@ class SimulatedHost(contextlib.AbstractContextManager):
         guest.call(Type.WRITE, f"{guest.home}/device/vif/0/state", 4)
         self.write(f"{back}/state", 4)
 
+    def fail_start(self, name):
+        """Starts a VM whose hotplug script reports "no bridge", and destroys it."""
+        guest = self.start_vm(name, connects=False)
+        for key, value in ("state", 2), ("hotplug-error", "no bridge"), ("hotplug-status", "error"):
+            self.write(f"/local/domain/0/backend/vif/{guest.domid}/0/{key}", value)
+        self.destroy_vm(guest)
+
     def destroy_vm(self, guest):
         self.client.call(Type.RM, f"/local/domain/0/backend/vif/{guest.domid}")
         self.client.call(Type.RM, guest.home)

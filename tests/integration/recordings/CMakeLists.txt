@@ -33,6 +33,14 @@ vxs_add_test(recordings_causes
   PYTHON causes_test.py
   RUNS vxenstored vxs simulated_host)
 
+vxs_add_test(recordings_announcements
+  PYTHON announcement_test.py
+  RUNS simulated_host)
+
+vxs_add_test(recordings_quotas
+  PYTHON quota_test.py
+  RUNS simulated_host)
+
 vxs_add_test(recordings_redaction
   PYTHON redaction_test.py
   RUNS vxs)

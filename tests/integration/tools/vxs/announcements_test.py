@@ -1,14 +1,18 @@
 """Tests what the host tells its operator: failed VMs, who ended a VM, waits, and pending changes."""
 
 import json
+import os
+import pwd
 import re
+import shutil
 import signal
 import subprocess
 import sys
 import unittest
+from pathlib import Path
 
-from programs import BUILD, wait_until
-from simulated_host import MINUTE, SimulatedHost
+from programs import BUILD, json_lines, run, wait_until
+from simulated_host import MINUTE, STORE_GFN, Guest, SimulatedHost
 from wire_client import Type
 
 
@@ -35,13 +39,6 @@ class FailedVmTest(HostTest):
         self.assertEqual(len(self.problems("vm-failed")), len(series))
         return sorted(series)
 
-    def fail_start(self, name):
-        guest = self.host.start_vm(name, connects=False)
-        backend = f"/local/domain/0/backend/vif/{guest.domid}/0"
-        for key, value in ("state", 2), ("hotplug-error", "no bridge"), ("hotplug-status", "error"):
-            self.host.write(f"{backend}/{key}", value)
-        self.host.destroy_vm(guest)
-
     def crash(self, guest):
         running = self.host.status()["running_vms"]
         subprocess.run([BUILD / "tests/bin/guest-relay", self.host.run_dir / "machine", str(guest.domid), "crash"],
@@ -57,7 +54,7 @@ class FailedVmTest(HostTest):
 
     def test_failed_start_lasts_until_a_good_one(self):
         for name in "mail", "mail", "web":
-            self.fail_start(name)
+            self.host.fail_start(name)
         command = re.search(r"'vxs .*(why \S+)'", self.problems("vm-failed")[0])[1]
         self.assertIn("no bridge", self.host.vxs(*command.split(), check=False).stdout)
         self.assertEqual(self.announced(), [("mail", "hotplug_error"), ("web", "hotplug_error")])
@@ -83,7 +80,7 @@ class FailedVmTest(HostTest):
         self.assertEqual(self.announced(), [("other", "guest_crashed")])
 
     def test_crashing_guest_has_one_series_and_displaces_no_other(self):
-        self.fail_start("quiet")
+        self.host.fail_start("quiet")
         for _ in range(30):
             self.crash(self.host.start_vm("noisy"))
         self.assertEqual(self.announced(), [("noisy", "crash_loop"), ("quiet", "hotplug_error")])
@@ -95,6 +92,21 @@ class FailedVmTest(HostTest):
         self.host.advance(2 * MINUTE)
         busy.call(Type.WRITE, "data/load", 1)
         self.assertEqual(self.scrape(), [("stuck", "backend_missing")])
+
+    def test_start_that_stops_after_the_build_has_failed(self):
+        console, dom0less = {"console/ring-ref": 1}, {"control/feature-poweroff": 1}
+        for domid, (name, nodes) in enumerate((("abandoned", {}), ("bare", console), ("dom0less", dom0less)), 1):
+            guest = Guest(self.host.run_dir / "machine", domid)
+            self.host.guests.append(guest)
+            self.host.create((guest.home, 0, domid, {"name": name}), (f"/libxl/{domid}", 0, 0, {"type": "pvh"}))
+            self.host.create((guest.home, 0, domid, {"domid": domid, "store/port": guest.port} | nodes))
+            self.host.client.call(Type.INTRODUCE, domid, STORE_GFN, guest.port)
+        self.host.sync()
+        self.host.advance(MINUTE)
+        self.assertEqual(self.announced(), [("abandoned", "toolstack_exited")])
+        self.assertRegex(self.host.vxs("why", "abandoned", check=False).stdout, r"stopped\s+after\s+the\s+build")
+        for name in "bare", "dom0less":
+            self.assertIn("is running", self.host.vxs("why", name).stdout)
 
 
 class ReplyWaitTest(HostTest):
@@ -108,17 +120,95 @@ class ReplyWaitTest(HostTest):
         self.assertEqual(values['reply_wait_seconds_bucket{le="10"}'], values["reply_wait_seconds_count"])
         self.assertGreater(values["reply_wait_seconds_sum"], 0)
 
+    def test_histogram_counts_a_withheld_reply_once(self):
+        guest = self.host.start_vm("busy")
+        path, client = f"{guest.home}/data", self.host.client
+
+        def count_after_a_conflict():
+            """After three conflicts, the guest's write waits for the first 50 ms of the transaction."""
+            transaction = int(client.call(Type.TRANSACTION_START))
+            client.call(Type.READ, path, transaction=transaction)
+            client.call(Type.WRITE, "/copy", 1, transaction=transaction)
+            guest.call(Type.WRITE, path, transaction)
+            self.assertEqual(client.call(Type.TRANSACTION_END, "T", transaction=transaction, check=False), "EAGAIN")
+            return count()
+
+        def count():
+            """A sampled request that is answered at once adds 61."""
+            return sum(self.host.status()["reply_wait_counts"]) % 61
+
+        before = count()
+        self.assertEqual([count_after_a_conflict() for _ in range(3)], [before] * 3)
+        wait_until(lambda: count_after_a_conflict() != before, "a write has been delayed")
+        self.assertEqual(count(), (before + 1) % 61)
+
 
 class OriginatorTest(HostTest):
-    def test_names_the_script_that_ran_the_client(self):
-        guest = self.host.start_vm("web")
-        script = self.host.dir / "nightly-cleanup.sh"
+    def run_script(self, name, requests):
+        """Runs a script whose child makes `requests` on one connection. Returns the script's path."""
+        script = self.host.dir / name
         script.write_text(f"#!/bin/sh\n{sys.executable} -c \"$1\"\nexit\n")
         script.chmod(0o755)
+        subprocess.run([script, f"from wire_client import *; client = WireClient({str(self.host.supervisor.socket)!r}); "
+                                f"client.call(Type.WRITE, '/first', 1); {requests}"], check=True)
+        return script
+
+    def paths(self, *arguments):
+        """Returns the first path of each change, and whether the answer admits to missing launchers."""
+        result = self.host.vxs("--json", *arguments, check=False)
+        return ([each["paths"][0] for each in json_lines(result) if "paths" in each],
+                "first change is no longer" in result.stdout + result.stderr)
+
+    def copy_history(self, edit):
+        """Returns a copy of the history in which edit() has changed the commit messages."""
+        self.host.sync()
+        copy = self.host.dir / "copy.git"
+        stream = run("git", "-c", "safe.directory=*", "--git-dir", self.host.history, "fast-export", "main",
+                     encoding="latin-1").stdout
+        pieces, position = [], 0
+        while header := re.compile(r"^committer .*\n(data (\d+)\n)", re.MULTILINE).search(stream, position):
+            end = header.end() + int(header[2])
+            message = edit(stream[header.end():end])
+            pieces.append(f"{stream[position:header.start(1)]}data {len(message)}\n{message}")
+            position = end
+        run("git", "init", "--bare", "--initial-branch=main", copy)
+        run("git", "--git-dir", copy, "fast-import", input="".join(pieces) + stream[position:], encoding="latin-1")
+        return copy
+
+    def test_by_selects_a_path_user_or_unit_and_admits_that_a_first_change_has_expired(self):
+        script = self.run_script("nightly", "[client.call(Type.WRITE, path, 1) for path in ('/second', '/third')]")
+        self.host.write("/other", 1)
+        # The test has no login session or unit of its own to rely on.
+        copy = self.copy_history(lambda message: re.sub(
+            r"(?m)^Started-By: .*(pid=\d+ command=(.*))$",
+            lambda match: f"Started-By: {'login=0 unit=cron.service ' if match[2] == 'nightly' else ''}{match[1]}",
+            message))
+        names = script, script.name, "cron.service", "login=0", pwd.getpwuid(0).pw_name
+        for name in names:
+            self.assertEqual(self.paths("-R", copy, "log", "--by", name), (["/third", "/second", "/first"], False), name)
+        (copy / "shallow").write_text(run("git", "--git-dir", copy, "rev-parse", "main~2").stdout)
+        for name in names:
+            self.assertEqual(self.paths("-R", copy, "log", "--by", name), ([], True), name)
+        self.assertEqual(self.paths("-R", copy, "log", "--by", f"[{os.getpid()}]"), (["/other"], False))
+
+    def test_names_the_requester_of_a_shutdown_and_the_cleanup(self):
+        guest = self.host.start_vm("web")
+        self.run_script("patch-night", f"client.call(Type.WRITE, '{guest.home}/control/shutdown', 'poweroff')")
+        run(BUILD / "tests/bin/guest-relay", self.host.run_dir / "machine", guest.domid, "poweroff")
+        self.host.wait_for(lambda status: status["running_vms"] == 0, "the shutdown is noticed")
+        self.run_script("reaper", f"client.call(Type.RM, {guest.home!r})")
+        self.host.guests.remove(guest)
+        guest.destroy()
+        wait_until(lambda: self.host.client.call(Type.IS_DOMAIN_INTRODUCED, guest.domid) == "F", "the VM is released")
+        text = " ".join(self.host.vxs("why", "web", check=False).stdout.split())
+        self.assertRegex(text, r"Shutdown requested by \S+, run by patch-night\[")
+        self.assertRegex(text, r"Cleaned up by \S+, run by reaper\[")
+        self.assertNotIn("Destroyed by", text)
+
+    def test_names_the_script_that_ran_the_client(self):
+        guest = self.host.start_vm("web")
         # Only the first change of a connection records its parent.
-        client = (f"from wire_client import *; client = WireClient({str(self.host.supervisor.socket)!r}); "
-                  f"client.call(Type.WRITE, '/first', 1); client.call(Type.RM, {guest.home!r})")
-        subprocess.run([script, client], check=True)
+        script = self.run_script("nightly-cleanup.sh", f"client.call(Type.RM, {guest.home!r})")
         self.host.guests.remove(guest)
         guest.destroy()
         self.host.wait_for(lambda status: status["running_vms"] == 0, "the VM is released")
@@ -140,10 +230,55 @@ class PendingChangeTest(HostTest):
         self.host.supervisor.send_signal(signal.SIGHUP)
         wait_until(lambda: re.fullmatch(expected, self.pending()), "the daemon has reloaded")
 
-    def test_check_refuses_an_unusable_quota_in_an_option(self):
-        result = subprocess.run([BUILD / "daemon/vxenstored", "--config", "/dev/null", "--check-config", "-Q",
-                                 "memory=16"], capture_output=True, text=True, check=False)
-        self.assertIn("every guest needs", result.stderr)
+    def check_config(self, *options):
+        return run(BUILD / "daemon/vxenstored", *self.host.options, "--check-config", *options, check=False)
+
+    def test_unusable_quota_is_refused_but_prevents_neither_a_live_update_nor_a_boot(self):
+        def expect_default(warnings):
+            self.host.sync()
+            self.assertRegex(self.host.client.call(Type.CONTROL, "quota"), r"(?m)^watches *: *512 ")
+            self.assertEqual(self.host.log().count("config:1: invalid quota 'watches = 1'"), warnings)
+            self.assertIn("ignores a setting", self.pending())
+
+        self.assertIn("invalid quota 'memory = 16'", self.check_config("-Q", "memory=16").stderr)
+        (self.host.dir / "config").write_text(f"quota.watches = 1\n{self.host.config_text()}")
+        self.assertIn("config:1: invalid quota", self.check_config().stderr)
+        self.reload("The daemon ignores a setting: [^ ]*config:1: .*")
+        expect_default(1)
+        for request in ("-f", BUILD / "daemon/vxenstored"), ("-s",):
+            self.assertEqual(self.host.client.call(Type.CONTROL, "live-update", *request), "OK")
+        expect_default(2)
+        self.host.shut_down()
+        self.host.boot()
+        expect_default(3)
+
+    def test_overridden_key_and_misnamed_drop_in_are_named(self):
+        file, drop_ins = self.host.dir / "config", self.host.dir / "config.d"
+        drop_ins.mkdir()
+        file.write_text(f"quota.nodes = 100\n{self.host.config_text()}")
+        for name in "site.toml", "site.conf":
+            (drop_ins / name).write_text("quota.nodes = 200\n")
+        override = f"{drop_ins}/site.toml:1 overrides 'quota.nodes' in {file}:1"
+        notes = self.check_config().stdout
+        self.assertIn(override, notes)
+        self.assertIn(f"{drop_ins}/site.conf is ignored", notes)
+        self.host.supervisor.send_signal(signal.SIGHUP)
+        wait_until(lambda: override in self.host.log(), "the daemon has logged the override")
+
+    def test_replaced_programs(self):
+        self.host.shut_down()
+        self.host.build = self.host.dir / "installed"
+        programs = self.host.build / "daemon"
+        programs.mkdir(parents=True)
+        (self.host.build / "tools").symlink_to(BUILD / "tools")
+        for name in "vxenstored", "vxenstored-history":
+            shutil.copy(BUILD / "daemon" / name, programs)
+        self.host.boot()
+        self.host.sync()
+        self.assertEqual(self.pending(), "")
+        for name in "vxenstored-history", "vxenstored":
+            Path(shutil.copy(programs / name, programs / "new")).replace(programs / name)
+            self.assertIn(f"{programs / name} was replaced", self.pending())
 
     def test_edited_and_deleted_file(self):
         file, original = self.host.dir / "config", self.host.config_text()

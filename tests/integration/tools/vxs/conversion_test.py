@@ -449,6 +449,13 @@ class DaemonTest(ConversionTest):
         suggestion = re.search(r"hint: .*'vxs ([^']*)'", self.vxs("why", (3,)).stderr)[1]
         self.assertIn("note: using /var/log", self.vxs(suggestion, (0, 1, 4, 5)).stderr)
 
+    def test_why_names_the_log_from_before_the_switch(self):
+        self.add_vms(self.enterContext(Daemon(self.run_dir, "--config", "/dev/null")))
+        self.assertNotIn("/var/log", self.vxs("why vm13", (5,)).stderr)
+        (self.logs / "xen" / LOG).write_bytes(b"".join(LINES))
+        suggestion = re.search(r"before\s+vxenstored,\s+run\s+'vxs ([^']*)'", self.vxs("why vm13", (5,)).stderr)[1]
+        self.assertIn("failed to start", self.vxs(suggestion, (1,)).stdout)
+
     def test_vxenstored_without_a_history(self):
         self.write("off.toml", "[history]\nenabled = false\n")
         self.add_vms(self.enterContext(Daemon(self.run_dir, "--config", self.directory / "off.toml")))
