@@ -123,6 +123,26 @@ if [ "$1" = 0 ]; then
   rmdir /etc/vxenstored/vxenstored.d /etc/vxenstored 2>/dev/null || :
 fi
 
+%post replicate
+# vxenstored-etcd runs the distribution's etcd, which this package does not replace. It keeps running,
+# so that upgrades on several hosts at once cannot cost the pool its quorum.
+if [ "$1" -gt 1 ] && [ -d /run/systemd/system ]; then
+  systemctl daemon-reload || :
+  # A service that is restarted with an invalid configuration stays down.
+  if vxenstored --check-config >/dev/null; then
+    systemctl try-restart vxenstored-replicate.service vxenstored-ha.service || :
+  else
+    echo "The pool's services still run the previous version. Correct the configuration, and run 'systemctl try-restart vxenstored-replicate vxenstored-ha'."
+  fi
+fi
+
+%preun replicate
+# Running VMs keep their disk locks, which do not expire. systemd stops etcd after its clients.
+if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then
+  systemctl stop vxenstored-replicate-wait.service vxenstored-replicate.service \
+    vxenstored-ha.service vxenstored-etcd.service || :
+fi
+
 %files
 %license LICENSE tools/packaging/debian/copyright
 # Messages refer to the documents by this path, which is not every distribution's default.

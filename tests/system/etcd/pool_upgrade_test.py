@@ -140,6 +140,9 @@ class RollingUpgrade(unittest.TestCase):
 
     def restart_as(self, host, build):
         """Follows the guide, whose steps are the same for an upgrade and a downgrade."""
+        if build == BUILD:  # Its package restarts these while the previous daemon is still running.
+            host.check("systemctl try-restart vxenstored-replicate vxenstored-ha")
+            host.wait_for("vxs pool status", r"^3 of 4 hosts up")
         self.live_update(host, build)
         host.check("systemctl try-restart vxenstored-etcd vxenstored-replicate vxenstored-ha")
         host.wait_for("vxs pool status", r"^3 of 4 hosts up, 3 of 3 etcd")
