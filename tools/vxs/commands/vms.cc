@@ -365,13 +365,18 @@ int run(Context& context, const VmsOptions& raw_options) {
   VmsOptions options = raw_options;
   if (options.at.empty() && options.since.empty() && options.until.empty())
     require_vm(context, options.vm);
+  if (options.names && options.existing && options.at.empty() && !context.common.names_history()) {
+    const auto printed = print_present_vm_names(context, options.limit);
+    return printed ? kExitOk : report(context, printed.error());
+  }
   bool is_current = false;
   const auto repository = open_history(context, &is_current);
   if (!repository) return report(context, repository.error());
   if (options.names) {
     const auto printed =
         select_moment(context, *repository, options.at).and_then([&](const Moment& moment) {
-          return print_vm_names(context, *repository, moment.commit, options.limit);
+          return print_vm_names(context, *repository, moment.commit, options.limit,
+                                options.existing);
         });
     return printed ? kExitOk : report(context, printed.error());
   }
@@ -406,7 +411,6 @@ Command vms_command() {
       .excludes("--since")
       .excludes("--until")
       .excludes("--failed")
-      .excludes("--existing")
       .excludes("--orphans");
   command.use_pager();
   command.declare(kReadsHistory);

@@ -1,7 +1,9 @@
 """Tests the notes, errors and hints that a user of saved histories sees."""
 
 import datetime
+import os
 import pathlib
+import shutil
 import tempfile
 import unittest
 
@@ -64,6 +66,26 @@ class SavedHistoryTest(unittest.TestCase):
             result = run("bash", SOURCE / "tools/vxs/completion/vxs", "vxs", *words.split(), "db",
                          env=environment, cwd=self.directory)
             self.assertCountEqual(result.stdout.split(), expected, words)
+
+    def test_completion_starts_one_process_for_any_number_of_vms(self):
+        daemon = self.enterContext(Daemon(self.directory))
+        names = [f"db{domid}" for domid in range(1, 30)]
+        run("xenstore-write", *(word for name in names for word in (f"/local/domain/{name[2:]}/name", name)),
+            "/local/domain/30/data", "no name", "/local/domain/31/name", "db-last", env=daemon.environment)
+        wait_until(lambda: not self.vxs("log", None).stderr, "the history is current")
+        programs, calls = self.directory / "programs", self.directory / "calls"
+        programs.mkdir()
+        for program in VXS, *map(shutil.which, ("xenstore-list", "xenstore-read")):
+            wrapper = programs / os.path.basename(program)
+            wrapper.write_text(f'#!/bin/sh\necho "$0" >>{calls}\nexec {program} "$@"\n')
+            wrapper.chmod(0o755)
+        for words, expected in (("quota db", [*names, "db-last"]), ("why db", [*names, "db-last"]),
+                                ("ls /local/domain/", [f"/local/domain/{domid}" for domid in range(1, 32)])):
+            calls.write_text("")
+            result = run("bash", SOURCE / "tools/vxs/completion/vxs", "vxs", *words.split(),
+                         env=daemon.environment | {"PATH": f"{programs}:/usr/bin:/bin"})
+            self.assertCountEqual(set(result.stdout.split()) - {"/local/domain/0"}, expected, words)
+            self.assertEqual(len(calls.read_text().splitlines()), 1, words)
 
     def test_other_git_repositories_are_rejected(self):
         for branch in "main", "master":

@@ -78,6 +78,7 @@ TEST_F(VxsVmTest, NamesListsExistingAndPastVmsOnce) {
   EXPECT_THAT(lines(vxs({"vms", "--names"}).out),
               ElementsAre("db", "web1", "gone", long_name, "with \"quotes\""));
   EXPECT_THAT(lines(vxs({"vms", "--names", "-n", "3"}).out), ElementsAre("db", "web1", "gone"));
+  EXPECT_THAT(lines(vxs({"vms", "--names", "--existing"}).out), ElementsAre("db", "web1"));
 }
 
 TEST_F(VxsVmTest, ActivityCountsCommitsInRange) {
