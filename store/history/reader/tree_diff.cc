@@ -110,38 +110,17 @@ class Differ {
     return change;
   }
 
-  /// Adds the old children (if `is_from`) or the new children to `child_pairs`, skipping those
-  /// known to be identical in both trees.
-  static Result<void> add_side(const Repository& repository,
-                               const std::vector<ChildContainer>& containers,
-                               const std::vector<ChildContainer>& others, bool is_from,
-                               ChildPairs& child_pairs) {
-    for (const ChildContainer& container : containers) {
-      const auto other = std::ranges::find(others, container.bucket, &ChildContainer::bucket);
-      const ObjectId other_tree = other == others.end() ? ObjectId{} : other->tree;
-      if (other_tree == container.tree) continue;
-      std::vector<HistoryChild> children;
-      VXS_TRY(append_children(repository, container.tree, children, other_tree));
-      for (HistoryChild& child : children) {
-        auto& side = child_pairs[std::move(child.name)];
-        (is_from ? side.first : side.second) = std::move(child.node);
-      }
-    }
-    return {};
-  }
-
-  static Result<std::vector<ChildContainer>> containers(const Repository& repository,
-                                                        const MaybeNode& node) {
-    if (!node || node->kind != HistoryNode::Kind::kDirectory) return std::vector<ChildContainer>{};
-    return child_containers(repository, node->id);
-  }
-
   Result<void> push_children(const NodePair& pair) {
-    const auto from = VXS_TRY(containers(from_.repository(), pair.from));
-    const auto to = VXS_TRY(containers(to_.repository(), pair.to));
+    const auto tree_of = [](const MaybeNode& node) {
+      return node && node->kind == HistoryNode::Kind::kDirectory ? node->id : ObjectId{};
+    };
+    auto changed =
+        VXS_TRY(changed_children(to_.repository(), tree_of(pair.from), tree_of(pair.to)));
     ChildPairs child_pairs;
-    VXS_TRY(add_side(from_.repository(), from, to, true, child_pairs));
-    VXS_TRY(add_side(to_.repository(), to, from, false, child_pairs));
+    for (HistoryChild& child : changed.from)
+      child_pairs[std::move(child.name)].first = std::move(child.node);
+    for (HistoryChild& child : changed.to)
+      child_pairs[std::move(child.name)].second = std::move(child.node);
     const std::string prefix = pair.path == "/" ? "/" : pair.path + "/";
     // Push in reverse, so that the children are popped in name order.
     for (auto side = child_pairs.rbegin(); side != child_pairs.rend(); ++side) {

@@ -3,6 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
+#include <set>
+#include <span>
 
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
@@ -36,15 +39,108 @@ Result<std::string> hashed_directory_name(const Repository& repository, const Ob
   return std::string(line->full_name);
 }
 
-/// Advances `cursor` through `tree` to the sort position of `target`. Returns true if the entry
-/// there is identical to `target`.
-bool advance_to(std::string_view tree, std::optional<TreeEntry>& cursor, const TreeEntry& target) {
-  const auto is_tree = [](const TreeEntry& entry) { return entry.mode == EntryMode::kDirectory; };
-  while (cursor && comes_before(cursor->name, is_tree(*cursor), target.name, is_tree(target))) {
-    cursor = entry_at(tree, cursor->offset + cursor->size);
+bool is_subtree(const TreeEntry& entry) { return entry.mode == EntryMode::kDirectory; }
+
+/// Returns the names of the leaves that may have different lines in the `.meta` files of two trees.
+Result<std::set<std::string, std::less<>>> names_with_changed_meta(const Repository& repository,
+                                                                   std::string_view from_tree,
+                                                                   std::string_view to_tree) {
+  std::set<std::string, std::less<>> names;
+  const auto meta_id = [](std::string_view tree) {
+    return find_entry(tree, ".meta").value_or(TreeEntry{}).id;
+  };
+  if (from_tree.empty() || to_tree.empty() || meta_id(from_tree) == meta_id(to_tree)) return names;
+  const auto from_file = VXS_TRY(meta_file(repository, from_tree));
+  const auto to_file = VXS_TRY(meta_file(repository, to_tree));
+  // The lines are in creation order, and each is either matched in the other file or reported.
+  for (std::string_view from = from_file, to = to_file; !from.empty() || !to.empty();) {
+    const std::string_view from_line = from.substr(0, from.find('\n'));
+    const std::string_view to_line = to.substr(0, to.find('\n'));
+    if (from_line == to_line) {
+      consume_until(from, '\n');
+      consume_until(to, '\n');
+      continue;
+    }
+    const auto created = [](std::string_view text) {
+      return meta_line_at(text, 0).value_or(MetaLine{}).created;
+    };
+    const bool takes_from = to.empty() || (!from.empty() && created(from) <= created(to));
+    std::string_view line = consume_until(takes_from ? from : to, '\n');
+    names.emplace(consume_until(line, ' '));
   }
-  return cursor && cursor->id == target.id && cursor->mode == target.mode &&
-         cursor->name == target.name;
+  return names;
+}
+
+/// Appends the children that `entries` of `tree` represent.
+Result<void> append_children(const Repository& repository, std::string_view tree,
+                             std::span<const TreeEntry> entries, std::vector<HistoryChild>& out) {
+  std::map<std::string_view, std::size_t> leaves;  // Indexes into `out`.
+  const std::size_t first = out.size();
+  for (const TreeEntry& entry : entries) {
+    if (!is_subtree(entry)) leaves.emplace(entry.name, out.size());
+    HistoryChild& child = out.emplace_back();
+    child.name = entry.name;
+    child.node.id = entry.id;
+    child.node.escaped = entry.mode == EntryMode::kEscaped;
+    if (is_subtree(entry)) child.node.kind = HistoryNode::Kind::kDirectory;
+  }
+  std::string file;
+  if (!leaves.empty()) file = VXS_TRY(meta_file(repository, tree));
+  for (std::string_view rest = file; !rest.empty() && !leaves.empty(); consume_until(rest, '\n')) {
+    const auto leaf = leaves.find(rest.substr(0, rest.find(' ')));
+    if (leaf == leaves.end()) continue;
+    if (const auto line = meta_line_at(rest, 0))
+      out[leaf->second].node.meta_line = rest.substr(0, line->size);
+    leaves.erase(leaf);
+  }
+  for (HistoryChild& child : std::span(out).subspan(first)) {
+    if (!is_hashed_name(child.name)) continue;
+    if (child.node.kind == HistoryNode::Kind::kDirectory) {
+      child.name = VXS_TRY(hashed_directory_name(repository, child.node.id));
+      continue;
+    }
+    const auto line = meta_line_at(child.node.meta_line, 0);
+    if (!line || line->full_name.empty()) return bad_meta(child.node.id);
+    child.name = line->full_name;
+  }
+  return {};
+}
+
+/// The two versions of each bucket that differs, by its name and a slash, which gives Git's order.
+using ChangedBuckets = std::map<std::string, std::pair<ObjectId, ObjectId>>;
+
+/// Compares two versions of a directory's own tree, or of one of its buckets.
+Result<ChangedBuckets> compare_containers(const Repository& repository, const ObjectId& from_id,
+                                          const ObjectId& to_id, ChangedChildren& changed) {
+  const auto from_tree = VXS_TRY(repository.tree(from_id));
+  const auto to_tree = VXS_TRY(repository.tree(to_id));
+  const auto changed_meta = VXS_TRY(names_with_changed_meta(repository, from_tree, to_tree));
+  ChangedBuckets buckets;
+  std::vector<TreeEntry> from_entries;
+  std::vector<TreeEntry> to_entries;
+  auto from = entry_at(from_tree, 0);
+  auto to = entry_at(to_tree, 0);
+  while (from || to) {
+    if (from && to && from->id == to->id && from->mode == to->mode && from->name == to->name &&
+        (is_subtree(*to) || !changed_meta.contains(to->name))) {
+      from = entry_at(from_tree, from->offset + from->size);
+      to = entry_at(to_tree, to->offset + to->size);
+      continue;
+    }
+    const bool takes_to =
+        !from || (to && comes_before(to->name, is_subtree(*to), from->name, is_subtree(*from)));
+    auto& entry = takes_to ? to : from;
+    if (is_subtree(*entry) && is_bucket_name(entry->name)) {
+      auto& versions = buckets[std::string(entry->name) + '/'];
+      (takes_to ? versions.second : versions.first) = entry->id;
+    } else if (!entry->name.starts_with('.')) {
+      (takes_to ? to_entries : from_entries).push_back(*entry);
+    }
+    entry = entry_at(takes_to ? to_tree : from_tree, entry->offset + entry->size);
+  }
+  VXS_TRY(append_children(repository, from_tree, from_entries, changed.from));
+  VXS_TRY(append_children(repository, to_tree, to_entries, changed.to));
+  return buckets;
 }
 
 }  // namespace
@@ -65,54 +161,14 @@ Result<std::string> read_value(const Repository& repository, const ObjectId& blo
   return *std::move(plain);
 }
 
-Result<std::vector<ChildContainer>> child_containers(const Repository& repository,
-                                                     const ObjectId& directory) {
-  const auto tree = VXS_TRY(repository.tree(directory));
-  std::vector<ChildContainer> containers{{"", directory}};
-  (void)for_each_entry(tree, [&](const TreeEntry& entry) {
-    if (entry.mode == EntryMode::kDirectory && is_bucket_name(entry.name)) {
-      containers.push_back({std::string(entry.name), entry.id});
-    }
-  });
-  return containers;
-}
-
-Result<void> append_children(const Repository& repository, const ObjectId& container,
-                             std::vector<HistoryChild>& out, const ObjectId& baseline) {
-  const auto tree = VXS_TRY(repository.tree(container));
-  const auto file = VXS_TRY(meta_file(repository, tree));
-  const auto other = VXS_TRY(repository.tree(baseline));
-  const auto other_meta = meta_file(repository, other);  // Holds the permissions of the leaves.
-  const bool has_same_meta = other_meta && *other_meta == file;
-  auto other_entry = entry_at(other, 0);
-  for (std::size_t offset = 0; offset < tree.size();) {
-    const auto entry = entry_at(tree, offset);
-    if (!entry) break;
-    offset += entry->size;
-    const bool is_tree = entry->mode == EntryMode::kDirectory;
-    if (entry->name.starts_with('.') || (is_tree && is_bucket_name(entry->name))) continue;
-    if ((is_tree || has_same_meta) && advance_to(other, other_entry, *entry)) continue;
-    HistoryChild child;
-    child.name = entry->name;
-    child.node.id = entry->id;
-    const bool hashed = is_hashed_name(entry->name);
-    if (is_tree) {
-      child.node.kind = HistoryNode::Kind::kDirectory;
-      if (hashed) {
-        child.name = VXS_TRY(hashed_directory_name(repository, entry->id));
-      }
-    } else {
-      child.node.escaped = entry->mode == EntryMode::kEscaped;
-      const auto line = find_meta_line(file, entry->name);
-      if (line) child.node.meta_line = file.substr(line->offset, line->size);
-      if (hashed) {
-        if (!line || line->full_name.empty()) return bad_meta(entry->id);
-        child.name = line->full_name;
-      }
-    }
-    out.push_back(std::move(child));
-  }
-  return {};
+Result<ChangedChildren> changed_children(const Repository& repository, const ObjectId& from,
+                                         const ObjectId& to) {
+  ChangedChildren changed;
+  if (from == to) return changed;
+  const auto buckets = VXS_TRY(compare_containers(repository, from, to, changed));
+  for (const auto& [name, versions] : buckets)
+    VXS_TRY(compare_containers(repository, versions.first, versions.second, changed));
+  return changed;
 }
 
 Result<std::optional<HistoryNode>> TreeView::find(std::string_view path) const {
@@ -165,12 +221,9 @@ Result<std::vector<DomId>> TreeView::introduced_domains() const {
     if (!entry) return domids;
     id = entry->id;
   }
-  const auto buckets = VXS_TRY(child_containers(*repository_, id));
-  for (const ChildContainer& bucket : buckets) {
-    const auto files = VXS_TRY(repository_->tree(bucket.tree));
-    (void)for_each_entry(files, [&](const TreeEntry& file) {
-      if (const auto domid = parse_integer<DomId>(file.name)) domids.push_back(*domid);
-    });
+  const auto files = VXS_TRY(changed_children(*repository_, {}, id));
+  for (const HistoryChild& file : files.to) {
+    if (const auto domid = parse_integer<DomId>(file.name)) domids.push_back(*domid);
   }
   return domids;
 }
@@ -193,13 +246,9 @@ Result<NodeMeta> TreeView::meta(const HistoryNode& node) const {
 }
 
 Result<std::vector<HistoryChild>> TreeView::children(const HistoryNode& node) const {
-  std::vector<HistoryChild> all;
-  if (node.kind != HistoryNode::Kind::kDirectory) return all;
-  const auto containers = VXS_TRY(child_containers(*repository_, node.id));
-  for (const ChildContainer& container : containers) {
-    VXS_TRY(append_children(*repository_, container.tree, all));
-  }
-  return all;
+  if (node.kind != HistoryNode::Kind::kDirectory) return std::vector<HistoryChild>();
+  auto all = VXS_TRY(changed_children(*repository_, {}, node.id));
+  return std::move(all.to);
 }
 
 Result<std::vector<HistoryChild>> TreeView::children_in_order(const HistoryNode& node) const {

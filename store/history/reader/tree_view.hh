@@ -63,19 +63,14 @@ class TreeView {
 [[nodiscard]] Result<std::string> read_value(const Repository& repository, const ObjectId& blob,
                                              bool is_escaped);
 
-/// A tree that holds children of one directory: the directory itself or one of its buckets.
-struct ChildContainer {
-  std::string bucket;  ///< Empty for the directory itself.
-  ObjectId tree;
+/// The children that differ between two versions of a directory, each in Git's order. A child that
+/// has only moved into a bucket is in both lists, with equal nodes.
+struct ChangedChildren {
+  std::vector<HistoryChild> from, to;
 };
-/// Returns the containers of a directory: the directory itself, then its buckets in order.
-[[nodiscard]] Result<std::vector<ChildContainer>> child_containers(const Repository& repository,
-                                                                   const ObjectId& directory);
-/// Appends the children in `container` to `out`. Children that are identical in the container
-/// `baseline` may be skipped. The skipping is symmetric: swapping the two containers skips the same
-/// children.
-[[nodiscard]] Result<void> append_children(const Repository& repository, const ObjectId& container,
-                                           std::vector<HistoryChild>& out,
-                                           const ObjectId& baseline = {});
+/// Compares the trees of two directories. The null ID stands for one without children. Reads no
+/// bucket that both share.
+[[nodiscard]] Result<ChangedChildren> changed_children(const Repository& repository,
+                                                       const ObjectId& from, const ObjectId& to);
 
 }  // namespace vxs::store::reader
