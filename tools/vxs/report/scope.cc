@@ -369,6 +369,12 @@ bool ReportScope::has_node(std::string_view path, std::optional<Seq> seq) const 
   return shared_nodes.contains(path) || is_above_vms(place);
 }
 
+bool ReportScope::differs(Seq a, Seq b) const {
+  return std::ranges::any_of(domains, [&](const auto& domain) {
+    return has_instance(domain.first, a) != has_instance(domain.first, b);
+  });
+}
+
 Result<ReportScope> select_report_scope(const reader::Repository& repository,
                                         const Investigator& investigator, const Instance* vm,
                                         const reader::LogFilter& range) {

@@ -46,6 +46,9 @@ struct ReportScope {
     return domains.empty() || domid == 0 || has_instance(domid, seq);
   }
   [[nodiscard]] bool has_node(std::string_view path, std::optional<Seq> seq) const;
+
+  /// Returns false if the records `a` and `b` have the same domains, and therefore the same nodes.
+  [[nodiscard]] bool differs(Seq a, Seq b) const;
 };
 
 /// Selects the period of `range` up to the revision of `investigator`, and the bases of its

@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ranges>
+#include <utility>
 
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
@@ -10,7 +12,6 @@
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/domain_file.hh"
-#include "store/history/format/git_path.hh"
 #include "store/history/format/placeholders.hh"
 #include "store/history/format/stale_paths.hh"
 #include "store/history/format/watch_log.hh"
@@ -43,22 +44,41 @@ std::string_view public_shutdown_reason(std::string_view word) noexcept {
 
 Result<store::ObjectId> TreeFilter::filter(const store::ObjectId& root, Seq seq,
                                            std::string_view later_watches) {
-  if (root == hasher_.hash(store::ObjectType::kTree, "")) return write_tree("empty", {});
+  if (root == store::ObjectHasher().hash(store::ObjectType::kTree, ""))
+    return DirectoryWriter().write(objects_);
   view_ = reader::TreeView(view_.repository(), root);
   seq_ = seq;
-  const Entry special = VXS_TRY(filter_special(later_watches));
+  const FilteredEntry special = VXS_TRY(filter_special(later_watches));
+  directory_of(root_).writer.put(special);
   reader::HistoryNode node;
   node.kind = reader::HistoryNode::Kind::kDirectory;
   node.id = root;
-  const Entry entry = VXS_TRY(filter_node("/", node, {special}));
-  return entry.id;
+  const reader::NodeMeta meta = VXS_TRY(view_.meta(node));
+  VXS_TRY(filter_node("/", node, meta, root_));
+  return root_.entry.id;
 }
 
-Result<TreeFilter::Entry> TreeFilter::filter_node(const std::string& path,
-                                                  const reader::HistoryNode& node, Entries extra) {
+TreeFilter::Directory& TreeFilter::directory_of(Version& version) {
+  if (!version.directory) version.directory = std::make_unique<Directory>();
+  return *version.directory;
+}
+
+Result<std::vector<reader::HistoryChild>> TreeFilter::advance(Directory& directory,
+                                                              const store::ObjectId& tree) {
+  auto changed = VXS_TRY(reader::changed_children(view_.repository(), directory.original, tree));
+  directory.original = tree;
+  for (const reader::HistoryChild& child : changed.from) {
+    const auto known = directory.children.find(child.name);
+    if (known != directory.children.end()) directory.writer.erase(known->second.entry.name);
+  }
+  return std::move(changed.to);
+}
+
+Result<void> TreeFilter::filter_node(const std::string& path, const reader::HistoryNode& node,
+                                     const reader::NodeMeta& meta, Version& version) {
   if (path.size() > kMaxFilteredPathBytes) return damaged("cannot read a tree: it is too deep");
-  const reader::NodeMeta meta = VXS_TRY(view_.meta(node));
-  Entry entry{.name = versions_[path].entry.name, .created = meta.created};
+  FilteredEntry& entry = version.entry;
+  entry = {.name = entry.name, .created = meta.created};
   if (entry.name.empty()) {
     const std::string new_path = anonymiser_.path(path);
     entry.name = new_path.substr(new_path.rfind('/') + 1);
@@ -72,12 +92,13 @@ Result<TreeFilter::Entry> TreeFilter::filter_node(const std::string& path,
     value = protocol::escaped(value);
   }
   const bool is_leaf = node.kind == reader::HistoryNode::Kind::kLeaf;
-  if (is_leaf || !value.empty()) entry.id = write(path, store::ObjectType::kBlob, value + '\n');
+  if (is_leaf || !value.empty())
+    entry.id = objects_.write(version.value, store::ObjectType::kBlob, value + '\n');
   const std::string permissions = store::format_permissions(meta.perms);
   store::MetaLineParts line{entry.name, meta.created, permissions, path == "/", false, {}};
   if (is_leaf) {
     store::append_meta_line(entry.meta_line, line);
-    return entry;
+    return {};
   }
 
   const std::string old_meta =
@@ -85,52 +106,54 @@ Result<TreeFilter::Entry> TreeFilter::filter_node(const std::string& path,
   const auto old_line = store::find_meta_line(old_meta, ".");
   line.name = ".";
   line.fanned_out = old_line && old_line->fanned_out;
-  Entries entries = VXS_TRY(filter_children(path, node));
-  if (line.fanned_out) entries = write_buckets(path, entries);
-  if (!value.empty()) extra.push_back({".value", entry.mode, entry.id});
-  entries.insert(entries.end(), extra.begin(), extra.end());
+  Directory& directory = directory_of(version);
+  directory.writer.set_fanned_out(line.fanned_out);
+  VXS_TRY(filter_children(path, node, directory));
+  directory.writer.put({".value", entry.mode, entry.id});
   std::string own_line;
   store::append_meta_line(own_line, line);
   entry.mode = store::EntryMode::kDirectory;
-  entry.id = write_tree(path, std::move(entries), std::move(own_line));
-  return entry;
+  entry.id = directory.writer.write(objects_, std::move(own_line));
+  return {};
 }
 
-Result<TreeFilter::Entries> TreeFilter::filter_children(const std::string& path,
-                                                        const reader::HistoryNode& node) {
-  Entries entries;
+Result<void> TreeFilter::filter_children(const std::string& path, const reader::HistoryNode& node,
+                                         Directory& directory) {
+  // Even a child that has not changed can enter or leave the scope.
+  if (scope_.differs(std::exchange(directory.seq, seq_), seq_)) VXS_TRY(advance(directory, {}));
+  const auto children = VXS_TRY(advance(directory, node.id));
+  const std::string prefix = path == "/" ? path : path + '/';
   // Placeholders are numbered in creation order. Git's order would reveal the names' order or hash.
-  std::multimap<store::CreationKey, std::pair<std::string, reader::HistoryNode>> changed;
-  const auto children = VXS_TRY(view_.children(node));
+  std::multimap<store::CreationKey, std::pair<const reader::HistoryChild*, reader::NodeMeta>>
+      changed;
   for (const reader::HistoryChild& child : children) {
-    const std::string child_path = (path == "/" ? path : path + '/') + child.name;
-    if (child.name.empty() || !scope_.has_node(child_path, seq_)) continue;
-    if (const Version& known = versions_[child_path];
+    if (child.name.empty() || !scope_.has_node(prefix + child.name, seq_)) continue;
+    if (const Version& known = directory.children[child.name];
         known.original == node_fingerprint(child.node)) {
-      entries.push_back(known.entry);
+      directory.writer.put(known.entry);
       continue;
     }
     const reader::NodeMeta meta = VXS_TRY(view_.meta(child.node));
-    changed.emplace(meta.created, std::pair(child_path, child.node));
+    changed.emplace(meta.created, std::pair(&child, meta));
   }
-  for (const auto& [created, child] : changed) {
-    const Entry entry = VXS_TRY(filter_node(child.first, child.second));
-    versions_[child.first] = {node_fingerprint(child.second), entry};
-    entries.push_back(entry);
+  for (const auto& [child, meta] : std::views::values(changed)) {
+    Version& version = directory.children[child->name];
+    VXS_TRY(filter_node(prefix + child->name, child->node, meta, version));
+    version.original = node_fingerprint(child->node);
+    directory.writer.put(version.entry);
   }
-  std::ranges::sort(entries, {}, &Entry::created);
-  return entries;
+  return {};
 }
 
-Result<TreeFilter::Entry> TreeFilter::filter_special(std::string_view later_watches) {
+Result<FilteredEntry> TreeFilter::filter_special(std::string_view later_watches) {
   const reader::Repository& repository = view_.repository();
   const std::string root = VXS_TRY(repository.tree(view_.root()));
   const auto special = store::find_entry(root, ".special");
-  if (!special) return Entry{};
-  Version& known = versions_[".special"];
-  if (known.original == special->id.raw() && later_watches.empty()) return known.entry;
+  if (!special) return FilteredEntry{".special"};
+  if (special_.original == special->id.raw() && later_watches.empty()) return special_.entry;
   const std::string tree = VXS_TRY(repository.tree(special->id));
-  Entries entries;
+  Directory& directory = directory_of(special_);
+  for (const auto& known : directory.children) directory.writer.erase(known.first);
   const FileFilter domain_file = [this](std::uint32_t domid, std::string_view text) {
     return scope_.has_domain(static_cast<DomId>(domid), seq_) ? filter_domain_file(text) : "";
   };
@@ -142,9 +165,9 @@ Result<TreeFilter::Entry> TreeFilter::filter_special(std::string_view later_watc
     const std::string name(entry->name), path = ".special/" + name;
     if (entry->mode == store::EntryMode::kDirectory) {
       if (name != "domains" && path != store::kWatchLogDirectory) continue;
-      Entry directory =
-          VXS_TRY(filter_numbered_files(*entry, name == "domains" ? domain_file : watch_part));
-      entries.push_back(std::move(directory));
+      Version& version = directory.children[name];
+      VXS_TRY(filter_numbered_files(*entry, name == "domains" ? domain_file : watch_part, version));
+      directory.writer.put(version.entry);
       continue;
     }
     std::string original = VXS_TRY(repository.blob(entry->id));
@@ -157,39 +180,39 @@ Result<TreeFilter::Entry> TreeFilter::filter_special(std::string_view later_watc
       if (const auto perms = store::parse_permissions(trim(original)))
         text = store::format_permissions(*perms) + '\n';
     }
-    if (!text.empty())
-      entries.push_back({.name = name, .id = write(path, store::ObjectType::kBlob, text)});
+    if (text.empty()) continue;
+    store::ObjectBuffer& blob = directory.children[name].value;
+    directory.writer.put(
+        {.name = name, .id = objects_.write(blob, store::ObjectType::kBlob, text)});
   }
-  known = {std::string(special->id.raw()).append(later_watches),
-           {".special", store::EntryMode::kDirectory, write_tree(".special", std::move(entries))}};
-  return known.entry;
+  special_.original = std::string(special->id.raw()).append(later_watches);
+  special_.entry = {".special", store::EntryMode::kDirectory, directory.writer.write(objects_)};
+  return special_.entry;
 }
 
-Result<TreeFilter::Entry> TreeFilter::filter_numbered_files(const store::TreeEntry& directory,
-                                                            const FileFilter& convert) {
-  const std::string name(directory.name);
-  Version& known = versions_[name];
-  if (known.original == directory.id.raw()) return known.entry;
-  reader::HistoryNode node;
-  node.kind = reader::HistoryNode::Kind::kDirectory;
-  node.id = directory.id;
-  Entries entries;
-  const auto files = VXS_TRY(view_.children(node));
+Result<void> TreeFilter::filter_numbered_files(const store::TreeEntry& tree,
+                                               const FileFilter& convert, Version& version) {
+  Directory& directory = directory_of(version);
+  if (directory.original == tree.id) return {};
+  directory.writer.set_fanned_out(true);
+  const auto files = VXS_TRY(advance(directory, tree.id));
   for (const reader::HistoryChild& file : files) {
     const auto number = parse_integer<std::uint32_t>(file.name);
     if (!number) continue;
-    Version& version = versions_[name + '/' + file.name];
-    if (version.original != file.node.id.raw()) {
+    Version& known = directory.children[file.name];
+    if (known.original != file.node.id.raw()) {
       const std::string original = VXS_TRY(view_.repository().blob(file.node.id));
-      version = {std::string(file.node.id.raw()), {std::to_string(*number)}};
+      known.original = file.node.id.raw();
+      known.entry = {std::to_string(*number)};
+      // The files resemble each other, so each is stored as a delta against the previous one.
       if (const std::string text = convert(*number, original); !text.empty())
-        version.entry.id = write(name, store::ObjectType::kBlob, text);
+        known.entry.id = objects_.write(version.value, store::ObjectType::kBlob, text);
     }
-    if (!version.entry.id.is_null()) entries.push_back(version.entry);
+    directory.writer.put(known.entry);
   }
-  known = {std::string(directory.id.raw()), {name, store::EntryMode::kDirectory}};
-  if (!entries.empty()) known.entry.id = write_tree(name, write_buckets(name, entries));
-  return known.entry;
+  version.entry = {std::string(tree.name), store::EntryMode::kDirectory};
+  if (!directory.writer.is_empty()) version.entry.id = directory.writer.write(objects_);
+  return {};
 }
 
 std::string TreeFilter::filter_domain_file(std::string_view text) {
@@ -249,47 +272,6 @@ std::string TreeFilter::filter_stale_paths(std::string_view text) {
     return false;
   });
   return file;
-}
-
-TreeFilter::Entries TreeFilter::write_buckets(const std::string& key, const Entries& children) {
-  std::map<std::string, Entries> buckets;
-  for (const Entry& child : children) buckets[store::bucket_name(child.name)].push_back(child);
-  Entries entries;
-  for (auto& [name, members] : buckets)
-    entries.push_back(
-        {name, store::EntryMode::kDirectory, write_tree(key + name, std::move(members))});
-  return entries;
-}
-
-store::ObjectId TreeFilter::write_tree(const std::string& key, Entries entries, std::string meta) {
-  for (const Entry& entry : entries) meta += entry.meta_line;
-  if (!meta.empty())
-    entries.push_back(
-        {.name = ".meta", .id = write(key + ".meta", store::ObjectType::kBlob, meta)});
-  std::ranges::sort(entries, [](const Entry& a, const Entry& b) {
-    return store::comes_before(a.name, a.mode == store::EntryMode::kDirectory, b.name,
-                               b.mode == store::EntryMode::kDirectory);
-  });
-  std::string tree;
-  for (const Entry& entry : entries) {
-    if (!entry.id.is_null()) store::append_entry(tree, entry.mode, entry.name, entry.id);
-  }
-  return write(key, store::ObjectType::kTree, tree);
-}
-
-store::ObjectId TreeFilter::write(const std::string& key, store::ObjectType type,
-                                  std::string_view bytes) {
-  store::ObjectBuffer& buffer = buffers_[{key, type}];
-  std::string_view old = buffer.bytes();
-  if (old == bytes && !buffer.id().is_null()) return buffer.id();
-  const auto prefix = static_cast<std::size_t>(std::ranges::mismatch(old, bytes).in1 - old.begin());
-  while (old.size() > prefix && bytes.size() > prefix && old.back() == bytes.back()) {
-    old.remove_suffix(1);
-    bytes.remove_suffix(1);
-  }
-  buffer.replace(prefix, old.size() - prefix, bytes.substr(prefix));
-  buffer.write(type, pack_, hasher_);
-  return buffer.id();
 }
 
 }  // namespace vxs::tools

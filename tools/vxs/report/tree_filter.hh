@@ -1,10 +1,11 @@
 // Rebuilds the trees of a history from their parsed contents, for a report. Unknown files, lines
-// and attributes are dropped.
+// and attributes are dropped. Each tree is derived from the previous one, so its cost depends on
+// their difference.
 #pragma once
 
 #include <functional>
 #include <map>
-#include <set>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -12,6 +13,7 @@
 #include "store/history/git/tree_object.hh"
 #include "store/history/reader/tree_view.hh"
 #include "tools/vxs/report/anonymiser.hh"
+#include "tools/vxs/report/directory_writer.hh"
 #include "tools/vxs/report/scope.hh"
 
 namespace vxs::tools {
@@ -24,7 +26,7 @@ class TreeFilter {
   /// All arguments must outlive this object.
   TreeFilter(const store::reader::Repository& repository, const ReportScope& scope,
              Anonymiser& anonymiser, store::PackBuilder& pack)
-      : view_(repository, {}), scope_(scope), anonymiser_(anonymiser), pack_(pack) {}
+      : view_(repository, {}), scope_(scope), anonymiser_(anonymiser), objects_(pack) {}
 
   /// Adds the filtered form of the tree of the record `seq` to the pack. `later_watches` are
   /// original lines to append to its watch log. Errors: kIo, kDamaged.
@@ -32,44 +34,45 @@ class TreeFilter {
                                                std::string_view later_watches = {});
 
  private:
-  struct Entry {
-    std::string name{};
-    store::EntryMode mode = store::EntryMode::kFile;
-    store::ObjectId id{};
-    std::string meta_line{};  ///< For a leaf.
-    store::CreationKey created{};
-  };
-  using Entries = std::vector<Entry>;
-  /// The latest version of a node or special directory.
+  struct Directory;
+  /// The latest version of a node or special file. It is kept after a removal, because the tree of
+  /// a transaction can return to an earlier state.
   struct Version {
-    std::string original;
-    Entry entry;
+    std::string original;  ///< Identifies the input from which `entry` was made.
+    FilteredEntry entry;
+    store::ObjectBuffer value;
+    std::unique_ptr<Directory> directory;  ///< Set if it has ever been a directory.
+  };
+  struct Directory {
+    store::ObjectId original;                 ///< The tree whose children `writer` has.
+    Seq seq = 0;                              ///< The record whose scope has selected them.
+    std::map<std::string, Version> children;  ///< By original name.
+    DirectoryWriter writer;
   };
   /// Takes the number and contents of a file. Returns "" to omit it.
   using FileFilter = std::function<std::string(std::uint32_t, std::string_view)>;
 
-  Result<Entry> filter_node(const std::string& path, const store::reader::HistoryNode& node,
-                            Entries extra = {});
-  Result<Entries> filter_children(const std::string& path, const store::reader::HistoryNode& node);
-  Result<Entry> filter_special(std::string_view later_watches);
-  Result<Entry> filter_numbered_files(const store::TreeEntry& directory, const FileFilter& convert);
+  static Directory& directory_of(Version& version);
+  /// Returns the children that are new or changed in `tree`, and erases their earlier entries.
+  Result<std::vector<store::reader::HistoryChild>> advance(Directory& directory,
+                                                           const store::ObjectId& tree);
+  Result<void> filter_node(const std::string& path, const store::reader::HistoryNode& node,
+                           const store::reader::NodeMeta& meta, Version& version);
+  Result<void> filter_children(const std::string& path, const store::reader::HistoryNode& node,
+                               Directory& directory);
+  Result<FilteredEntry> filter_special(std::string_view later_watches);
+  Result<void> filter_numbered_files(const store::TreeEntry& tree, const FileFilter& convert,
+                                     Version& version);
   std::string filter_domain_file(std::string_view text);
   std::string filter_watch_log(std::string_view text);
   std::string filter_stale_paths(std::string_view text);
-
-  // `key` identifies the earlier version against which an object is stored as a delta.
-  Entries write_buckets(const std::string& key, const Entries& children);
-  store::ObjectId write_tree(const std::string& key, Entries entries, std::string meta = {});
-  store::ObjectId write(const std::string& key, store::ObjectType type, std::string_view bytes);
 
   store::reader::TreeView view_;
   Seq seq_ = 0;  ///< Of `view_`.
   const ReportScope& scope_;
   Anonymiser& anonymiser_;
-  store::PackBuilder& pack_;
-  store::ObjectHasher hasher_;
-  std::map<std::string, Version> versions_;
-  std::map<std::pair<std::string, store::ObjectType>, store::ObjectBuffer> buffers_;
+  ObjectWriter objects_;
+  Version root_, special_;
 };
 
 }  // namespace vxs::tools
