@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <unordered_map>
 #include <vector>
 
 #include "store/history/git/pack_builder.hh"
@@ -90,8 +91,21 @@ std::optional<std::string> expand_delta(std::string_view base, std::string_view 
   return data.size() == size ? std::optional(std::move(data)) : std::nullopt;
 }
 
+/// The key is the pack's checksum, which depends on all objects, so a sender cannot choose IDs that
+/// collide.
+struct KeyedIdHash {
+  std::uint64_t key = 0;
+  std::size_t operator()(const store::ObjectId& id) const noexcept {
+    const std::uint64_t mixed = (store::ObjectIdHash()(id) ^ key) * 0x9e3779b97f4a7c15U;
+    return static_cast<std::size_t>(mixed ^ (mixed >> 32U));
+  }
+};
+
 class ReportPackIndexer {
  public:
+  explicit ReportPackIndexer(const store::ObjectId& checksum)
+      : extents_(0, KeyedIdHash{store::ObjectIdHash()(checksum)}) {}
+
   /// Consumes the entry at the start of `rest`. Returns false if it is unacceptable.
   bool add(std::string_view& rest, std::uint64_t offset) {
     const char* const start = rest.data();
@@ -154,7 +168,7 @@ class ReportPackIndexer {
 
   store::ObjectHasher hasher_;
   std::map<std::uint64_t, Object> objects_;  ///< By offset.
-  std::map<store::ObjectId, Extent> extents_;
+  std::unordered_map<store::ObjectId, Extent, KeyedIdHash> extents_;
   std::vector<store::PackEntry> entries_;
   std::size_t total_bytes_ = 0;
 };
@@ -168,7 +182,7 @@ Result<std::string> index_report_pack(std::string_view pack) {
   const std::string_view body = pack.substr(0, pack.size() - store::ObjectId::kSize);
   const store::ObjectId checksum = store::ObjectHasher().digest(body);
   if (!pack.ends_with(checksum.raw())) return failure();
-  ReportPackIndexer indexer;
+  ReportPackIndexer indexer(checksum);
   for (std::string_view rest = body.substr(kPackHeaderBytes); !rest.empty();) {
     if (!indexer.add(rest, body.size() - rest.size())) return failure();
   }
