@@ -142,7 +142,31 @@ bool is_disk_credential(std::string_view original_name) {
          any_word(Match::kPart, kUse, [&](auto part) { return name.find(part) != kNone; });
 }
 
+/// Returns a bit for each letter in `text`, ignoring case.
+std::uint32_t letter_set(std::string_view text) noexcept {
+  std::uint32_t letters = 0;
+  for (const char c : text) {
+    if (is_letter(c)) letters |= 1U << static_cast<unsigned>(lower(c) - 'a');
+  }
+  return letters;
+}
+
+/// Returns false if `name` lacks a letter of every word that is_credential_word() can accept.
+bool has_letters_of_credential(std::string_view name) {
+  static const std::vector<std::uint32_t> kLetterSets = [] {
+    std::vector<std::uint32_t> sets{letter_set("key"), letter_set("token")};
+    for (const WordGroup& group : kWordGroups) {
+      if (group.match == Match::kKeyKind) continue;
+      for (const std::string_view word : group.words) sets.push_back(letter_set(word));
+    }
+    return sets;
+  }();
+  const std::uint32_t absent = ~letter_set(name);
+  return std::ranges::any_of(kLetterSets, [absent](auto set) { return (set & absent) == 0; });
+}
+
 bool has_credential_word(std::string_view name, NameUse use) {
+  if (!has_letters_of_credential(name)) return false;  // Most names end here, without allocation.
   const std::vector<std::string> words = lower_case_words(name);
   // A feature flag or the location of a credential reveals nothing.
   if (words.empty() || words.front() == "feature" || words.back() == "file" ||
