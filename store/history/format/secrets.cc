@@ -30,6 +30,19 @@ Result<std::string> path_of_entry(const ReadObject& read, const std::string& par
   return parent + '/' + std::string(line->full_name);
 }
 
+/// Advances `cursor` through `tree` beyond the position of `target`. Returns the ID of the entry
+/// with the same name and mode, or the null ID.
+ObjectId advance_to_entry(std::string_view tree, std::optional<TreeEntry>& cursor,
+                          const TreeEntry& target) {
+  while (cursor && !comes_before(target.name, target.mode == EntryMode::kDirectory, cursor->name,
+                                 cursor->mode == EntryMode::kDirectory)) {
+    const TreeEntry entry = *cursor;
+    cursor = entry_at(tree, entry.offset + entry.size);
+    if (entry.mode == target.mode && entry.name == target.name) return entry.id;
+  }
+  return {};
+}
+
 Result<void> visit_if_secret(const ReadObject& read, const Redaction& redaction,
                              std::string_view path, const TreeEntry& entry,
                              const SecretVisitor& visit) {
@@ -62,10 +75,10 @@ Result<void> for_each_secret(const ReadObject& read, const Redaction& redaction,
     std::string text, known_text;
     VXS_TRY(read(directory.id, ObjectType::kTree, text));
     if (!directory.known.is_null()) VXS_TRY(read(directory.known, ObjectType::kTree, known_text));
+    auto old = entry_at(known_text, 0);
     for (auto entry = entry_at(text, 0); entry;
          entry = entry_at(text, entry->offset + entry->size)) {
-      const auto old = find_entry(known_text, entry->name);
-      const ObjectId old_id = old && old->mode == entry->mode ? old->id : ObjectId{};
+      const ObjectId old_id = advance_to_entry(known_text, old, *entry);
       if (old_id == entry->id || entry->name == ".meta" || entry->name == ".special") continue;
       std::string path = VXS_TRY(path_of_entry(read, directory.path, text, *entry));
       if (entry->mode != EntryMode::kDirectory) {
