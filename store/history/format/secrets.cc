@@ -46,7 +46,7 @@ ObjectId advance_to_entry(std::string_view tree, std::optional<TreeEntry>& curso
 Result<void> visit_if_secret(const ReadObject& read, const Redaction& redaction,
                              std::string_view path, const TreeEntry& entry,
                              const SecretVisitor& visit) {
-  if (!redaction.hides(path, "any") && !redaction.masks(path)) return {};
+  if (!redaction.masks(path) && !redaction.hides(path, "any")) return {};
   std::string value;
   VXS_TRY(read(entry.id, ObjectType::kBlob, value));
   if (value.ends_with('\n')) value.pop_back();
