@@ -199,6 +199,13 @@ class SimulatedHost(contextlib.AbstractContextManager):
     def write(self, path, value):
         self.client.call(Type.WRITE, path, value)
 
+    def write_commits(self, path, count):
+        """Writes the numbers below `count`, so slowly that each gets its own commit."""
+        for number in range(count):
+            self.advance(SECOND // 20)
+            self.write(path, number)
+        self.sync()
+
     def start_vm(self, name, connects=True, vm_uuid=None):
         """Starts a VM with one network device. It can write below `data`."""
         self.last_domid += 1

@@ -61,6 +61,7 @@ class LogWalker {
     } else {
       Result<void> status;
       ChainQuery chain = query();
+      chain.text_filter = filter_.text_filter;
       // Without an index, locating the start reads the whole range, but most walks end early.
       chain.before_part = [&](const IndexPart& part) {
         if (needs_start_ && part.earliest_us() < filter_.since_us) status = resolve_start();

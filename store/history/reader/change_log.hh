@@ -32,7 +32,8 @@ struct LogFilter {
   std::optional<Seq> up_to_seq{};           ///< Upper bound on the sequence number, inclusive.
   std::vector<KeyPredicate> key_filters{};  ///< See ChainQuery::key_filters.
   IndexVisitor index_visitor{};             ///< See ChainQuery. Applies only to `main`.
-  KeyPruner prune{};  ///< See ChainQuery. Must allow for the keys of all other conditions.
+  KeyPruner prune{};         ///< See ChainQuery. Must allow for the keys of all other conditions.
+  TextFilter text_filter{};  ///< See ChainQuery. Applies only to `main`.
   LogSource source = LogSource::kApplied;
   bool only_transactions = false;
   bool only_overwrites = false;  ///< Only transactions that have an `Overwrote:` trailer.

@@ -16,7 +16,8 @@ struct Finding {
   std::string advice;   ///< One sentence that explains how to fix it.
 };
 
-/// Numbers of objects checked. `conflicts` counts the commits of failed transactions.
+/// Numbers of objects checked. `conflicts` counts the commits of failed transactions. A tree or
+/// value can count more than once, for example in each epoch that has it.
 struct CheckCounts {
   std::uint64_t commits = 0, trees = 0, blobs = 0, conflicts = 0;
   /// The epochs to set aside. Empty for a clone. If a pack is corrupt, only the epochs with such
@@ -29,7 +30,7 @@ struct CheckCounts {
 [[nodiscard]] std::string describe_complete_part(const Repository& repository);
 
 /// Reads every object that is reachable from a ref or an epoch, back to the `shallow` boundaries
-/// (libgit2 verifies the hashes unless that is disabled), and checks that:
+/// (libgit2 or Repository::verify_all_objects() verifies the hashes), and checks that:
 /// - refs point to commits;
 /// - sequence numbers strictly decrease along first parents, except that a commit with
 ///   `After-Seq:`, such as a directory split, may repeat its parent's number;
@@ -43,7 +44,7 @@ struct CheckCounts {
 ///
 /// If the repository has a complete_part(), that is a problem, and only that part is checked.
 /// All problems, including read errors, are passed to `report`. A repository without commits is
-/// valid. Safe to call while the daemon is writing.
+/// valid. Safe to call while the daemon is writing. The memory does not grow with the commits.
 [[nodiscard]] CheckCounts check_history(const Repository& repository,
                                         const std::function<void(const Finding&)>& report);
 

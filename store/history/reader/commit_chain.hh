@@ -3,7 +3,8 @@
 //
 // The index (store/history/index/index_part.hh) lets the walk skip commits that cannot match a
 // query. Missing index parts are built in memory on demand, so results are the same with or without
-// an index on disk. The files are used only if Repository::trusts_index().
+// an index on disk. The repository's own files are used only if Repository::trusts_index(). If it
+// uses_cache(), the parts that a walk builds are kept there.
 #pragma once
 
 #include <cstddef>
@@ -31,6 +32,9 @@ struct IndexedRecord {
 /// the commit is neither read nor visited.
 using IndexVisitor = std::function<bool(const IndexedRecord&)>;
 
+/// Returns false if the raw text of a commit proves that the commit does not match.
+using TextFilter = std::function<bool(std::string_view commit)>;
+
 /// Selects the commits to visit. The selection is conservative: some commits that do not match are
 /// visited too. Times are microseconds since 1970.
 struct ChainQuery {
@@ -49,6 +53,8 @@ struct ChainQuery {
   IndexVisitor index_visitor{};
   /// Optional. Must exclude only keys that no filter accepts. REQUIRES: no `index_visitor`.
   KeyPruner prune{};
+  /// Optional. Saves the parsing of commits that the index cannot exclude.
+  TextFilter text_filter{};
   /// If set, called before each index part. It may change the lower bounds, and returns false to
   /// end the walk.
   std::function<bool(const IndexPart&)> before_part{};

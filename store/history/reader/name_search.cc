@@ -25,7 +25,8 @@ bool is_cheap_to_search(const Repository& repository, const ObjectId& as_of,
     reads += has_file ? part.size() / kIndexedCommitsPerRead : part.size();
     return reads < max_reads;
   };
-  return repository.trusts_index() && walk_index_parts(repository, as_of, add) && reads < max_reads;
+  return (repository.trusts_index() || repository.uses_cache()) &&
+         walk_index_parts(repository, as_of, add) && reads < max_reads;
 }
 
 /// Selects the commits that may have given `name` to a domain.

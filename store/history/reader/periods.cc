@@ -213,6 +213,30 @@ Result<Periods> list_periods(const std::vector<GitRefName>& refs, const ReadComm
   return periods;
 }
 
+std::string JoinedPeriods::format() const {
+  std::string text = main_ref + '\n' + (separate ? separate->name : "") + '\n' + failed_head.hex();
+  for (const auto& [commit, parent] : parents) text += '\n' + commit.hex() + ' ' + parent.hex();
+  return text + '\n';
+}
+
+std::optional<JoinedPeriods> JoinedPeriods::parse(std::string_view text, const Periods& periods) {
+  JoinedPeriods joined;
+  joined.main_ref = consume_until(text, '\n');
+  const std::vector<Period>& main = periods[kMainBranch];
+  const auto separate = std::ranges::find(main, consume_until(text, '\n'), &Period::name);
+  if (separate != main.end()) joined.separate = *separate;
+  const auto failed_head = ObjectId::from_hex(consume_until(text, '\n'));
+  if (!failed_head) return std::nullopt;
+  joined.failed_head = *failed_head;
+  while (!text.empty()) {
+    const auto commit = ObjectId::from_hex(consume_until(text, ' '));
+    const auto parent = ObjectId::from_hex(consume_until(text, '\n'));
+    if (!commit || !parent) return std::nullopt;
+    joined.parents.emplace(*commit, *parent);
+  }
+  return joined;
+}
+
 Result<JoinedPeriods> join_periods(const Periods& periods, std::string_view selected,
                                    const std::set<ObjectId>& shallow, const ReadCommit& read) {
   return PeriodJoiner(shallow, read).run(periods, selected);

@@ -61,6 +61,11 @@ struct JoinedPeriods {
   std::map<ObjectId, ObjectId> parents;  ///< Each of these commits follows the end of a period.
   ObjectId failed_head;                  ///< Null if the chain has no failed transactions.
   std::optional<Period> separate;        ///< The head of the next older chain.
+
+  [[nodiscard]] std::string format() const;
+  /// The inverse of format(), for the same `periods`. Returns nullopt if `text` is malformed.
+  [[nodiscard]] static std::optional<JoinedPeriods> parse(std::string_view text,
+                                                          const Periods& periods);
 };
 
 /// Builds the chain that includes the period of `main` named `selected`, or else the newest chain.

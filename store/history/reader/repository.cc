@@ -10,9 +10,12 @@
 #include <cstring>
 #include <iterator>
 
+#include "store/base/checksum_line.hh"
 #include "store/base/error_text.hh"
+#include "store/base/read_text.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
+#include "store/base/version.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/complete_part.hh"
 #include "store/history/format/epochs.hh"
@@ -20,6 +23,7 @@
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/reader/early_history.hh"
+#include "store/history/reader/query_cache.hh"
 #include "store/history/reader/revision.hh"
 
 namespace vxs::store::reader {
@@ -28,10 +32,25 @@ namespace {
 /// An ordinary clone has only `main` as a local branch.
 constexpr std::array<std::string_view, 2> kBranchPrefixes{"refs/heads/", "refs/remotes/origin/"};
 
+/// A result that needs fewer reads is not worth a file in the cache.
+constexpr std::uint64_t kMinReadsForCache = 1024;
+constexpr std::uint64_t kReadsPerProgress = 1024;
+
 const char* type_name(git_object_t type) { return git_object_type2string(type); }
 
 ReadCommit stored_commit_reader(const Repository& repository) {
   return [&repository](const ObjectId& id) { return repository.object(id, GIT_OBJECT_COMMIT); };
+}
+
+/// Returns the inputs, other than objects and periods, that decide how commits are presented
+/// (read_commit_text()). A cached result is valid only for the same text.
+std::string describe_view(const Repository& repository, bool is_early) {
+  std::string text(version());
+  for (const ObjectId& boundary : repository.shallow()) text += boundary.hex();
+  if (!is_early) return text;
+  for (const GitRefName& ref : repository.refs("refs/").value_or(std::vector<GitRefName>()))
+    text += ref.name + ref.target.hex();
+  return text;
 }
 
 /// Rejects the formats that libgit2 cannot read. They are recognised by their files, not by
@@ -104,22 +123,17 @@ Result<void> Repository::refresh() const {
   RepositoryFiles files(*env_, path_, false);
   // List the index first: if an expiry has deleted a part, `shallow` then has the new boundary.
   index_files_.clear();
+  cached_part_prefix_.clear();
   if (const auto names =
           trusts_index() ? files.list(std::string(kIndexDirectory)) : std::vector<std::string>()) {
     for (const std::string& name : *names) {
       if (const EpochFile file = parse_epoch_file(name); file.epoch != 0)
-        index_files_[file.id] = name;
+        index_files_[file.id] = fmt::format("{}/{}/{}", path_, kIndexDirectory, name);
     }
   }
   auto shallow = complete_part_ ? complete_part_->links.shallow : VXS_TRY(files.read_shallow());
   if (odb_ && shallow == shallow_) return read_periods();
-  // Open only the object database: opening the repository would make libgit2 read its
-  // configuration.
-  git_odb* odb = nullptr;
-  if (git_odb_open(&odb, (path_ + "/objects").c_str()) != 0) {
-    return io_error(fmt::format("cannot read the objects of {}: {}", path_, git_last_message()));
-  }
-  odb_.reset(odb);
+  VXS_TRY(release_memory());
   shallow_ = std::move(shallow);
   parts_->clear();
   joined_.reset();
@@ -132,6 +146,21 @@ Result<void> Repository::refresh() const {
   if (const auto head = main_head()) layout_version_ = read_layout_version(*head, read);
   early_ = EarlyHistory::find(refs("refs/").value_or(std::vector<GitRefName>()), layout_version_,
                               stored_commit_reader(*this));
+  return {};
+}
+
+Result<void> Repository::release_memory() const {
+  // Open only the object database: opening the repository would make libgit2 read its
+  // configuration.
+  git_odb* odb = nullptr;
+  odb_.reset();  // Databases that are open at the same time share their packs.
+  if (git_odb_open(&odb, (path_ + "/objects").c_str()) != 0) {
+    auto error =
+        io_error(fmt::format("cannot read the objects of {}: {}", path_, git_last_message()));
+    if (git_odb_new(&odb) == 0) odb_.reset(odb);
+    return error;
+  }
+  odb_.reset(odb);
   return {};
 }
 
@@ -171,8 +200,7 @@ Result<void> Repository::select_period(const std::string& name) {
 }
 
 Result<const JoinedPeriods*> Repository::joined_periods() const {
-  if (!joined_)
-    joined_ = VXS_TRY(join_periods(periods_, selected_period_, shallow_, commit_reader()));
+  if (!joined_) joined_ = VXS_TRY(load_joined_periods());
   if (const auto& period = joined_->separate;
       period && limit_handler_ && !std::exchange(has_reported_period_, true)) {
     report({Limit::Kind::kSearch,
@@ -183,6 +211,28 @@ Result<const JoinedPeriods*> Repository::joined_periods() const {
   return &*joined_;
 }
 
+Result<JoinedPeriods> Repository::load_joined_periods() const {
+  const std::string name = joined_periods_name();
+  const CheckedContents saved =
+      verify_checksum(cache_ ? read_text(cache_->path(name)).value_or("") : "");
+  if (auto joined = JoinedPeriods::parse(saved.contents, periods_); joined && saved.is_verified())
+    return *std::move(joined);
+  const std::uint64_t reads_before = reads_;
+  JoinedPeriods joined =
+      VXS_TRY(join_periods(periods_, selected_period_, shallow_, commit_reader()));
+  if (cache_ && reads_ - reads_before >= kMinReadsForCache)
+    cache_->save(name, with_checksum(joined.format()));
+  return joined;
+}
+
+std::string Repository::joined_periods_name() const {
+  std::string inputs = describe_view(*this, early_ != nullptr);
+  for (const std::vector<Period>& branch : periods_) {
+    for (const Period& period : branch) inputs += period.ref.name + period.ref.target.hex();
+  }
+  return "periods-" + ObjectHasher().digest(inputs).hex();
+}
+
 Result<ObjectId> Repository::period_before(const ObjectId& commit) const {
   const JoinedPeriods* const joined = VXS_TRY(joined_periods());
   const auto found = joined->parents.find(commit);
@@ -190,10 +240,50 @@ Result<ObjectId> Repository::period_before(const ObjectId& commit) const {
 }
 
 std::string Repository::index_file(const ObjectId& newest) const {
+  if (cache_ && cached_part_prefix_.empty()) list_cache();
   const auto file = index_files_.find(newest);
   // The daemon indexes the stored commits, whose parents may differ from those of commit().
-  if (file == index_files_.end() || early_) return {};
-  return fmt::format("{}/{}/{}", path_, kIndexDirectory, file->second);
+  return file == index_files_.end() || (early_ && !cache_) ? std::string() : file->second;
+}
+
+void Repository::use_cache(const std::string& root) {
+  auto cache = QueryCache::open(root, path_, selected_period_);
+  if (!cache) return;
+  cache_ = std::make_shared<const QueryCache>(*std::move(cache));
+  if (!cache_->list().empty()) list_cache();
+}
+
+void Repository::list_cache() const {
+  std::string view = describe_view(*this, early_ != nullptr);
+  if (has_periods() && !joined_) {
+    if (auto joined = load_joined_periods()) joined_ = *std::move(joined);
+  }
+  if (joined_) {
+    for (const auto& [commit, parent] : joined_->parents) view += commit.hex() + parent.hex();
+  }
+  cached_part_prefix_ = fmt::format("part-{}-", ObjectHasher().digest(view).hex());
+  const std::string periods = joined_periods_name();
+  index_files_.clear();
+  for (const std::string& name : cache_->list()) {
+    std::string_view rest = name;
+    const auto id =
+        consume_prefix(rest, cached_part_prefix_) ? ObjectId::from_hex(rest) : std::nullopt;
+    if (id && commit(*id)) {
+      index_files_[*id] = cache_->path(name);
+    } else if (name != periods) {
+      cache_->remove(name);
+    }
+  }
+}
+
+void Repository::keep_index_file(const ObjectId& newest, std::string_view bytes) const {
+  if (cached_part_prefix_.empty()) list_cache();
+  const std::string name = cached_part_prefix_ + newest.hex();
+  if (cache_->save(name, bytes)) index_files_[newest] = cache_->path(name);
+}
+
+void Repository::drop_index_file(const ObjectId& newest) const {
+  if (index_files_.erase(newest) != 0) cache_->remove(cached_part_prefix_ + newest.hex());
 }
 
 Result<ObjectId> Repository::ref(const std::string& name) const {
@@ -292,14 +382,34 @@ Result<std::string> Repository::object(const ObjectId& id, git_object_t type) co
                                 type_name(git_odb_object_type(raw)), type_name(type)));
   }
   std::string bytes(static_cast<const char*>(git_odb_object_data(raw)), git_odb_object_size(raw));
-  // Only objects with forged IDs can form a cycle, which would make a walk endless.
-  const bool is_verified =
-      type == GIT_OBJECT_COMMIT || (type == GIT_OBJECT_TREE && (is_saved_ || !trusts_index()));
-  if (is_verified && ObjectHasher().hash(static_cast<ObjectType>(type), bytes) != id) {
+  if (!has_valid_id(id, type, bytes)) {
     return io_error(fmt::format("cannot read {} {} in {}: object hash mismatch", type_name(type),
                                 id.hex(), path_));
   }
+  count_read(type, bytes);
   return bytes;
+}
+
+bool Repository::has_valid_id(const ObjectId& id, git_object_t type, std::string_view bytes) const {
+  // libgit2 also detects the known collisions of SHA-1, which is too slow for the trees.
+  if (git_oid hash; verifies_all_ && type != GIT_OBJECT_TREE)
+    return git_odb_hash(&hash, bytes.data(), bytes.size(), type) == 0 && from_git(hash) == id;
+  // Only objects with forged IDs can form a cycle, which would make a walk endless.
+  const bool is_verified =
+      type == GIT_OBJECT_COMMIT ||
+      (type == GIT_OBJECT_TREE && (verifies_all_ || is_saved_ || !trusts_index()));
+  return !is_verified || ObjectHasher().hash(static_cast<ObjectType>(type), bytes) == id;
+}
+
+void Repository::count_read(git_object_t type, std::string_view bytes) const {
+  ++reads_;
+  if (!progress_handler_) return;
+  if (const auto commit = type == GIT_OBJECT_COMMIT ? store::parse_commit(bytes) : std::nullopt)
+    last_read_time_ = commit->committer_time;
+  if (reads_ % kReadsPerProgress != 0) return;
+  const std::string time = format_local_time(last_read_time_ * kSecondUs);
+  progress_handler_(fmt::format("reading the history at {}; {} objects so far",
+                                time.substr(0, time.rfind(':')), reads_));
 }
 
 Result<HistorySource> history_source(const Repository& repository) {

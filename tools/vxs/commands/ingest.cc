@@ -39,26 +39,6 @@ std::string default_output(const std::string& file) {
   return (is_useful ? stem : "xenstore") + ".git";
 }
 
-/// Reports each further tenth of the input on stderr, once a second has passed.
-class IngestProgress {
- public:
-  explicit IngestProgress(std::uint64_t total) : total_(total) {}
-
-  void operator()(std::uint64_t bytes) {
-    const std::uint64_t tenths = 10 * bytes / total_;
-    if (std::exchange(tenths_, tenths) == tenths || tenths == 10 ||
-        std::chrono::steady_clock::now() - start_ < std::chrono::seconds(1)) {
-      return;
-    }
-    std::cerr << fmt::format("ingesting: {} of {}\n", format_size(bytes), format_size(total_));
-  }
-
- private:
-  std::uint64_t total_;
-  std::uint64_t tenths_ = 0;
-  std::chrono::steady_clock::time_point start_ = std::chrono::steady_clock::now();
-};
-
 void print_warnings(const ingest::Warnings& warnings) {
   for (const std::string& message : warnings.messages()) print_error("warning: " + message);
   if (warnings.count() > warnings.messages().size()) {
@@ -149,7 +129,6 @@ int run(Context& context, const IngestArguments& arguments) {
       (std::filesystem::absolute(output, ignored) / "").parent_path().parent_path();
   std::vector<MappedInput> files;
   std::vector<ingest::Input> inputs;
-  std::uint64_t total_bytes = 0;
   for (const std::string& path : arguments.files) {
     if (path == "-" && ::isatty(STDIN_FILENO) == 1) {
       std::cerr << "Paste the dump or log, then press Ctrl-D on an empty line.\n";
@@ -163,10 +142,9 @@ int run(Context& context, const IngestArguments& arguments) {
                                       "use 'vxs import' to create a store from it"));
     }
     inputs.push_back({.name = name, .text = file->text()});
-    total_bytes += file->text().size();
     files.push_back(*std::move(file));
   }
-  options.on_progress = IngestProgress(total_bytes);
+  options.on_progress = context.out.progress();
 
   NewHistory history(output, !has_output, *std::move(rules));
   ingest::Warnings warnings;

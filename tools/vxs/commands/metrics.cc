@@ -9,7 +9,6 @@
 #include "tools/vxs/diagnosis/failed_vms.hh"
 #include "tools/vxs/health/health_snapshot.hh"
 #include "tools/vxs/health/metrics_text.hh"
-#include "tools/vxs/output/busy_notice.hh"
 #include "tools/vxs/web/listen.hh"
 #include "tools/vxs/web/metrics_server.hh"
 
@@ -34,7 +33,7 @@ int run(Context& context, const MetricsOptions& options) {
     if (const auto denied = client::connect_permission_error(location->socket)) {
       return report(context, *denied);
     }
-    cancel_busy_notice();
+    context.out.end_progress();
     const auto render = [&context] {
       const auto health = scrape(context.common);
       if (!health) print_error(health.error());

@@ -22,7 +22,6 @@
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/live_store.hh"
-#include "tools/vxs/output/busy_notice.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -201,7 +200,7 @@ int run(Context& context, const WaitOptions& options) {
   }
   const auto location = context.source.configured_location();
   if (!location) return report(context, location.error());
-  cancel_busy_notice();
+  context.out.end_progress();
   // Wait in a separate thread, because libxenstore has no timeout and blocks if the daemon hangs.
   const auto observation = std::make_shared<Observation>();
   std::promise<Result<void>> promise;

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 #include <git2.h>
 
+#include <cstdlib>
 #include <filesystem>
 #include <optional>
 #include <string>
@@ -141,7 +142,22 @@ void report_origin(const Context& context, const reader::Repository& repository)
        "select one host with grep"});
 }
 
+bool has_trusted_index(const reader::Repository& repository) {
+  std::error_code ignored;
+  return repository.trusts_index() &&
+         std::filesystem::exists(std::filesystem::path(repository.path()) / store::kIndexDirectory,
+                                 ignored);
+}
+
 }  // namespace
+
+std::string query_cache_directory() {
+  for (const auto& [variable, below] : {std::pair("XDG_CACHE_HOME", ""), {"HOME", "/.cache"}}) {
+    const char* const base = std::getenv(variable);
+    if (base != nullptr && *base == '/') return fmt::format("{}{}/vxs", base, below);
+  }
+  return {};
+}
 
 void tune_libgit2() {
   // libgit2's SHA-1 is too slow for a walk over 100,000 commits. See Repository::object().
@@ -152,6 +168,8 @@ void tune_libgit2() {
   constexpr ssize_t kCacheBytes = 32 << 20;
   git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_BLOB, kMaxCachedObjectBytes);
   git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_TREE, kMaxCachedObjectBytes);
+  // Caching a commit costs more than reading it again.
+  git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_COMMIT, std::size_t{0});
   git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kCacheBytes);
   // Each week adds a pack, and libgit2 would keep a descriptor for each one.
   git_libgit2_opts(GIT_OPT_SET_MWINDOW_FILE_LIMIT, std::size_t{512});
@@ -203,6 +221,7 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   if (!context.common.branch.empty()) VXS_TRY(repository.select_period(context.common.branch));
   repository.set_limit_handler(
       [&limits = context.limits](const Limit& limit) { limits.add(limit); });
+  repository.set_progress_handler(context.out.progress());
   if (state == State::kCurrent) {
     repository.set_complete_until(unix_time_us());
     return repository;
@@ -215,6 +234,11 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   if (!may_have_writer && repository.limit_to_complete_part() &&
       repository.complete_part() != nullptr)
     repository.report({Limit::Kind::kSearch, reader::describe_complete_part(repository)});
+  // No copy of a live or temporary history may outlast its redaction or removal.
+  if (state == State::kSaved && !context.source.is_temporary() && !has_trusted_index(repository)) {
+    if (const std::string cache = query_cache_directory(); !cache.empty())
+      repository.use_cache(cache);
+  }
   // After a clean stop, the records are complete. Only the present state is unknown.
   if (state == State::kRolledBack || (state == State::kStopped && context.limits.claims_state()))
     repository.report(describe_stop(repository, location, state == State::kRolledBack));

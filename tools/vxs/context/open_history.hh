@@ -1,4 +1,4 @@
-// Opens the history for a monitor. Queries use open_history() from context.hh instead.
+// Opens the history for a monitor or a check. Queries use open_history() from context.hh instead.
 #pragma once
 
 #include <string>
@@ -7,6 +7,13 @@
 #include "store/history/reader/repository.hh"
 
 namespace vxs::tools {
+
+/// Sets libgit2's limits and caches for this process, and leaves the verification of object IDs to
+/// Repository::object().
+void tune_libgit2();
+
+/// Returns the user's cache for the indexes of saved histories, or "" if the user has no home.
+[[nodiscard]] std::string query_cache_directory();
 
 /// Opens the history that this host's daemon writes, as far as it is published.
 [[nodiscard]] Result<store::reader::Repository> open_published_history(const std::string& path);

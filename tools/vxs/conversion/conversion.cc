@@ -83,7 +83,7 @@ bool is_daemon_address(const std::string& path) {
   return path == kXenbusDevice || std::filesystem::is_socket(path, ignored);
 }
 
-Result<Conversion> convert_file(const std::string& path, const std::string& config_file) {
+Result<Conversion> convert_file(const std::string& path, const ConversionOptions& options) {
   // The pager may be reading from the terminal too.
   if (path == "-" && ::isatty(STDIN_FILENO) == 1) {
     return with_hint(io_error("cannot read a log or dump from a terminal"),
@@ -91,10 +91,12 @@ Result<Conversion> convert_file(const std::string& path, const std::string& conf
   }
   ingest::Warnings warnings;
   const LogFiles files = VXS_TRY(open_log_files(path, warnings));
+  ingest::IngestOptions ingest_options = local_ingest_options();
+  ingest_options.on_progress = options.on_progress;
   bool is_excerpt = false;
   auto conversion =
-      write_temporary_history(config_file, [&](NewHistory& history) -> Result<std::string> {
-        const auto result = ingest::ingest(files.inputs, local_ingest_options(), history, warnings);
+      write_temporary_history(options.config_file, [&](NewHistory& history) -> Result<std::string> {
+        const auto result = ingest::ingest(files.inputs, ingest_options, history, warnings);
         is_excerpt = result && result->source.is_excerpt();
         if (result) return describe_files(path, files, *result, warnings);
         if (result.error().kind != Error::Kind::kRejected) return tl::unexpected(result.error());
@@ -110,28 +112,31 @@ Result<Conversion> convert_file(const std::string& path, const std::string& conf
 }
 
 Result<Conversion> convert_present_tree(const std::string& socket, const std::string& reason,
-                                        const std::string& config_file) {
-  const auto tree = VXS_TRY(read_present_tree(socket));
-  return write_temporary_history(config_file, [&](NewHistory& history) -> Result<std::string> {
-    store::HistorySource source{.kind = store::HistorySource::Kind::kDump,
-                                .is_partial = tree->skipped != 0};
-    if (source.is_partial) source.caveats.push_back(store::Caveat::kSkipped);
-    VXS_TRY(history.open({.boot_id = store::ingested_boot_id(source, 1),
-                          .tree = tree->state.tree,
-                          .reason = kPresentTreeReason}));
-    return fmt::format(
-        "using the daemon's present tree{}{}; {}{}", reason.empty() ? "" : ", because ", reason,
-        kTreeLimits,
-        source.is_partial ? "; " + plural(tree->skipped, "subtree") + " could not be read" : "");
-  });
+                                        const ConversionOptions& options) {
+  const auto tree = VXS_TRY(read_present_tree(socket, options.on_progress));
+  return write_temporary_history(
+      options.config_file, [&](NewHistory& history) -> Result<std::string> {
+        store::HistorySource source{.kind = store::HistorySource::Kind::kDump,
+                                    .is_partial = tree->skipped != 0};
+        if (source.is_partial) source.caveats.push_back(store::Caveat::kSkipped);
+        VXS_TRY(history.open({.boot_id = store::ingested_boot_id(source, 1),
+                              .tree = tree->state.tree,
+                              .reason = kPresentTreeReason}));
+        return fmt::format("using the daemon's present tree{}{}; {}{}",
+                           reason.empty() ? "" : ", because ", reason, kTreeLimits,
+                           source.is_partial
+                               ? "; " + plural(tree->skipped, "subtree") + " could not be read"
+                               : "");
+      });
 }
 
-Result<Conversion> convert_stock_daemon(const std::string& socket, const std::string& config_file) {
+Result<Conversion> convert_stock_daemon(const std::string& socket,
+                                        const ConversionOptions& options) {
   const auto log = find_current_access_log(socket);
-  if (!log) return convert_present_tree(socket, log.error().message, config_file);
-  if (!*log) return convert_present_tree(socket, "there is no history", config_file);
-  auto conversion = convert_file(**log, config_file);
-  if (!conversion) return convert_present_tree(socket, conversion.error().message, config_file);
+  if (!log) return convert_present_tree(socket, log.error().message, options);
+  if (!*log) return convert_present_tree(socket, "there is no history", options);
+  auto conversion = convert_file(**log, options);
+  if (!conversion) return convert_present_tree(socket, conversion.error().message, options);
   if (conversion->is_excerpt)
     conversion->note += fmt::format("; for the present tree, use '-R {}'", shell_word(socket));
   return conversion;

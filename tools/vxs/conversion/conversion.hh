@@ -1,10 +1,12 @@
 // Converts a log, a dump or a daemon's present tree into a temporary history for one command.
 //
-// `config_file` is the value of --config, which selects the redaction rules. All errors are kIo.
+// All errors are kIo.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "store/base/result.hh"
 #include "tools/vxs/report_file/temporary_history.hh"
@@ -13,6 +15,11 @@ namespace vxs::tools {
 
 /// The reason of the only commit in a conversion of the present tree.
 inline constexpr const char* kPresentTreeReason = "present tree";
+
+struct ConversionOptions {
+  std::string config_file;  ///< The value of --config, which selects the redaction rules.
+  std::function<void(std::string_view activity)> on_progress{};
+};
 
 struct Conversion {
   std::shared_ptr<const TemporaryHistory> directory{};
@@ -26,16 +33,16 @@ struct Conversion {
 
 /// Converts a log with its rotated files, or a dump. `path` may be "-".
 [[nodiscard]] Result<Conversion> convert_file(const std::string& path,
-                                              const std::string& config_file);
+                                              const ConversionOptions& options);
 
 /// Converts the present tree. `reason`, unless empty, explains why there is no better source.
 [[nodiscard]] Result<Conversion> convert_present_tree(const std::string& socket,
                                                       const std::string& reason,
-                                                      const std::string& config_file);
+                                                      const ConversionOptions& options);
 
 /// Converts the access log if the daemon is oxenstored and the log is usable, and otherwise the
 /// present tree. Never reads C xenstored's trace log, in which guests can forge lines.
 [[nodiscard]] Result<Conversion> convert_stock_daemon(const std::string& socket,
-                                                      const std::string& config_file);
+                                                      const ConversionOptions& options);
 
 }  // namespace vxs::tools

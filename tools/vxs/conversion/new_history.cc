@@ -34,11 +34,7 @@ NewHistory::NewHistory(std::string path, bool may_number, std::vector<std::strin
       may_number_(may_number),
       redaction_rules_(std::move(redaction_rules)) {}
 
-NewHistory::~NewHistory() {
-  writer_.reset();
-  std::error_code ignored;
-  if (is_unfinished_) std::filesystem::remove_all(path_, ignored);
-}
+NewHistory::~NewHistory() = default;
 
 void NewHistory::limit_size(const std::string& directory) {
   guest_quota_bytes_ = std::uint64_t{16} << 20U;  // About 15,000 ordinary writes.
@@ -48,8 +44,7 @@ void NewHistory::limit_size(const std::string& directory) {
 }
 
 Result<void> NewHistory::open(const ingest::Snapshot& snapshot) {
-  VXS_TRY(create_directory());
-  is_unfinished_ = true;
+  unfinished_ = VXS_TRY(TemporaryHistory::create([this] { return create_directory(); }));
   // Within the quota, every change gets its own commit, however fast a guest wrote.
   const store::HistoryOptions options{
       .repository = path_,
@@ -90,11 +85,12 @@ Result<void> NewHistory::finish() {
   VXS_TRY(writer_->publish());
   for (bool has_work = true; has_work;) has_work = VXS_TRY(writer_->maintain());
   VXS_TRY(writer_->remove_superseded_packs());
-  is_unfinished_ = false;
+  unfinished_->keep();
+  unfinished_.reset();
   return {};
 }
 
-Result<void> NewHistory::create_directory() {
+Result<std::string> NewHistory::create_directory() {
   const std::string stem = std::filesystem::path(path_).stem();
   for (unsigned number = 2; ::mkdir(path_.c_str(), 0700) != 0; ++number) {
     if (errno != EEXIST) return os_error("cannot create", path_, errno);
@@ -104,7 +100,7 @@ Result<void> NewHistory::create_directory() {
     }
     path_ = fmt::format("{}-{}.git", stem, number);
   }
-  return {};
+  return path_;
 }
 
 Result<void> NewHistory::publish_if_full() {

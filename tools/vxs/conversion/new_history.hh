@@ -9,6 +9,7 @@
 #include "store/base/env.hh"
 #include "store/base/keep_free.hh"
 #include "tools/vxs/ingest/ingest.hh"
+#include "tools/vxs/report_file/temporary_history.hh"
 
 namespace vxs::store {
 class HistoryWriter;
@@ -16,7 +17,7 @@ class HistoryWriter;
 
 namespace vxs::tools {
 
-/// Removes the repository again unless finish() succeeds.
+/// Removes the repository again unless finish() succeeds, even if this process is killed.
 class NewHistory final : public ingest::HistorySink {
  public:
   /// With `may_number`, an existing "a.git" is avoided by using "a-2.git", and so on.
@@ -40,13 +41,13 @@ class NewHistory final : public ingest::HistorySink {
   Result<void> finish();
 
  private:
-  Result<void> create_directory();
+  Result<std::string> create_directory();
   Result<void> publish_if_full();
 
   std::string path_;
   bool may_number_;
   std::vector<std::string> redaction_rules_;
-  bool is_unfinished_ = false;
+  std::unique_ptr<TemporaryHistory> unfinished_;
   std::uint64_t guest_quota_bytes_ = 0;
   std::set<DomId> over_quota_;
   std::unique_ptr<Env> env_ = make_posix_env();

@@ -219,7 +219,8 @@ Result<std::optional<std::string>> find_current_access_log(const std::string& so
   return std::optional(std::move(log));
 }
 
-Result<std::unique_ptr<PresentTree>> read_present_tree(const std::string& socket) {
+Result<std::unique_ptr<PresentTree>> read_present_tree(
+    const std::string& socket, const std::function<void(std::string_view activity)>& on_progress) {
   WireConnection connection = VXS_TRY(WireConnection::open(socket));
   auto tree = std::make_unique<PresentTree>();
   for (std::vector<std::string> pending{"/"}; !pending.empty();) {
@@ -229,6 +230,7 @@ Result<std::unique_ptr<PresentTree>> read_present_tree(const std::string& socket
     }
     const std::string path = std::move(pending.back());
     pending.pop_back();
+    if (on_progress) on_progress("reading " + path);
     const std::string error = VXS_TRY(copy_present_node(connection, path, *tree, pending));
     if (!error.empty() && path == "/")
       return io_error(fmt::format("cannot list the nodes at {}: {}", socket, error));

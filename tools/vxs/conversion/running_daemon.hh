@@ -2,10 +2,12 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
@@ -36,7 +38,8 @@ struct PresentTree {
 };
 
 /// Reads all nodes, one at a time, so the result is not atomic. Errors: kIo, also if the daemon
-/// stops replying.
-[[nodiscard]] Result<std::unique_ptr<PresentTree>> read_present_tree(const std::string& socket);
+/// stops replying. `on_progress` may be empty.
+[[nodiscard]] Result<std::unique_ptr<PresentTree>> read_present_tree(
+    const std::string& socket, const std::function<void(std::string_view activity)>& on_progress);
 
 }  // namespace vxs::tools

@@ -28,8 +28,8 @@ struct IngestOptions {
   std::string root{};                   ///< See parse_dump().
   std::int64_t now_us = 0;              ///< See LogClock.
   LogClock::LocalToUtc local_to_utc{};  ///< See LogClock.
-  /// Called from time to time with the number of bytes of a log that have been converted.
-  std::function<void(std::uint64_t bytes)> on_progress{};
+  /// Called from time to time with a text such as "converting the log: 12 MiB of 80 MiB".
+  std::function<void(std::string_view activity)> on_progress{};
 };
 
 struct IngestReport {

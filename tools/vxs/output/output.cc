@@ -7,12 +7,12 @@
 #include <array>
 #include <cerrno>
 #include <cstdlib>
+#include <iostream>
 #include <utility>
 
 #include "store/base/numbers.hh"
 #include "store/base/subprocess.hh"
 #include "store/base/text.hh"
-#include "tools/vxs/output/busy_notice.hh"
 
 namespace vxs::tools {
 namespace {
@@ -135,6 +135,17 @@ void Output::start_pager() {
   if (is_terminal_) pager_.emplace();
 }
 
+void Output::start_progress() {
+  progress_.emplace(STDERR_FILENO, std::cerr, std::chrono::seconds(2));
+}
+
+std::function<void(std::string_view)> Output::progress() {
+  if (!progress_ || !progress_->is_enabled()) return {};
+  return [this](std::string_view activity) {
+    if (progress_) progress_->show(printable(activity));
+  };
+}
+
 void Output::write(std::string_view text) {
   append_printable(buffer_, text);
   if (buffer_.size() >= kBufferBytes) flush();
@@ -202,8 +213,7 @@ void Output::end_of_item() {
 }
 
 void Output::flush() {
-  if (!has_flushed_ && !buffer_.empty() && (is_terminal_ || fd_ == STDOUT_FILENO))
-    cancel_busy_notice();
+  if (progress_) progress_->before_output(fd_, buffer_);
   if (is_open()) {
     if (const auto written = write_fully(fd_, buffer_); !written) error_ = written.error();
   }

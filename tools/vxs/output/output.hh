@@ -19,6 +19,7 @@
 
 #include "store/base/table.hh"
 #include "tools/vxs/output/pager.hh"
+#include "tools/vxs/output/progress.hh"
 
 namespace vxs::tools {
 
@@ -37,6 +38,13 @@ class Output {
   /// Sends all further output through the user's pager if this is a terminal. Colours and width
   /// remain those of the terminal. The destructor waits for the pager. Standard output only.
   void start_pager();
+  /// Enables the status line on standard error. Call this before start_pager().
+  void start_progress();
+  /// Returns the function that updates the status line, which is valid as long as this object. It
+  /// is empty if there is no such line.
+  [[nodiscard]] std::function<void(std::string_view activity)> progress();
+  /// See Progress::end().
+  void end_progress() { progress_.reset(); }
 
   void write(std::string_view text);
   void write(Colour colour, std::string_view text);
@@ -62,6 +70,7 @@ class Output {
  private:
   int fd_;
   std::optional<Pager> pager_;
+  std::optional<Progress> progress_;  ///< Ends before the wait for the pager.
   int error_ = 0;
   bool has_flushed_ = false;
   bool colours_ = false;

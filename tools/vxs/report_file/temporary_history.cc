@@ -39,12 +39,17 @@ void close_pager_input() {
 }  // namespace
 
 Result<std::unique_ptr<TemporaryHistory>> TemporaryHistory::create() {
+  return create(make_private_directory);
+}
+
+Result<std::unique_ptr<TemporaryHistory>> TemporaryHistory::create(
+    const std::function<Result<std::string>()>& make_directory) {
   // The directory must never exist without its remover, which keeps the signals blocked.
   sigset_t all, previous;
   ::sigfillset(&all);
   ::pthread_sigmask(SIG_BLOCK, &all, &previous);
-  auto created = make_private_directory().and_then(
-      [](std::string path) -> Result<std::unique_ptr<TemporaryHistory>> {
+  auto created =
+      make_directory().and_then([](std::string path) -> Result<std::unique_ptr<TemporaryHistory>> {
         auto history = std::make_unique<TemporaryHistory>(std::move(path));
         VXS_TRY(history->start_remover());
         return history;
@@ -74,7 +79,7 @@ Result<void> TemporaryHistory::start_remover() {
 
 TemporaryHistory::~TemporaryHistory() {
   std::error_code ignored;
-  std::filesystem::remove_all(path_, ignored);
+  if (!is_kept_) std::filesystem::remove_all(path_, ignored);
   if (remover_ <= 0) return;
   ::kill(remover_, SIGKILL);
   ::waitpid(remover_, nullptr, 0);

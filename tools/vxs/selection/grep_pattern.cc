@@ -70,6 +70,44 @@ std::string check_complexity(std::string_view pattern) {
   return {};
 }
 
+/// Returns the longest text, possibly empty, that each alternative of a valid pattern requires.
+std::vector<std::string> required_literals(std::string_view pattern) {
+  constexpr std::string_view kSpecial = "\\.[]()|^$*+?{}";
+  std::vector<std::string> literals(1);
+  std::string run;
+  std::size_t depth = 0;
+  const auto end_run = [&] {
+    if (run.size() > literals.back().size()) literals.back() = run;
+    run.clear();
+  };
+  for (std::size_t i = 0; i < pattern.size(); ++i) {
+    const char c = pattern[i];
+    const bool is_escape = c == '\\' && ++i < pattern.size();
+    // An escaped ordinary character may be a class or an anchor, such as \w or \<.
+    if (kSpecial.find(is_escape ? pattern[i] : c) == std::string_view::npos ? !is_escape
+                                                                            : is_escape) {
+      if (depth == 0) run += pattern[i];
+      continue;
+    }
+    const bool repeats = c == '*' || c == '+' || c == '?' || c == '{';
+    if (repeats && !run.empty()) run.pop_back();
+    end_run();
+    if (c == '{') i = std::min(pattern.find('}', i), pattern.size());
+    if (c == '[') i = std::min(bracket_end(pattern, i), pattern.size());
+    if (c == '(') ++depth;
+    if (c == ')' && depth > 0) --depth;
+    if (c == '|' && depth == 0) literals.emplace_back();
+  }
+  end_run();
+  return literals;
+}
+
+std::string fold_ascii_case(std::string_view text) {
+  std::string folded(text);
+  for (char& c : folded) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+  return folded;
+}
+
 }  // namespace
 
 Result<GrepPattern> GrepPattern::compile(const std::string& text, bool ignore_case) {
@@ -84,6 +122,11 @@ Result<GrepPattern> GrepPattern::compile(const std::string& text, bool ignore_ca
     return invalid(fmt::format("invalid regular expression '{}': {}", text, cause.data()));
   }
   GrepPattern pattern;
+  pattern.ignores_case_ = ignore_case;
+  pattern.literals_ = required_literals(text);
+  for (std::string& literal : pattern.literals_) {
+    if (ignore_case) literal = fold_ascii_case(literal);
+  }
   pattern.regex_.reset(regex.release(), [](regex_t* compiled) {
     regfree(compiled);
     std::default_delete<regex_t>()(compiled);
@@ -93,6 +136,14 @@ Result<GrepPattern> GrepPattern::compile(const std::string& text, bool ignore_ca
 
 bool GrepPattern::is_found_in(const std::string& text) const {
   return regexec(regex_.get(), text.c_str(), 0, nullptr, 0) == 0;
+}
+
+bool GrepPattern::may_be_found_in(std::string_view text) const {
+  const std::string folded = ignores_case_ ? fold_ascii_case(text) : std::string();
+  if (ignores_case_) text = folded;
+  return std::ranges::any_of(literals_, [text](std::string_view literal) {
+    return text.find(literal) != std::string_view::npos;
+  });
 }
 
 }  // namespace vxs::tools

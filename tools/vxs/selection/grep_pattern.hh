@@ -5,6 +5,8 @@
 
 #include <memory>
 #include <string>
+#include <string_view>
+#include <vector>
 
 #include "store/base/result.hh"
 
@@ -18,11 +20,17 @@ class GrepPattern {
 
   /// Whether the pattern matches any part of `text`.
   [[nodiscard]] bool is_found_in(const std::string& text) const;
+  /// Returns false if the pattern matches no part of any substring of `text`. Only looks for the
+  /// literal texts that a match must contain, which is much faster.
+  [[nodiscard]] bool may_be_found_in(std::string_view text) const;
 
  private:
   GrepPattern() = default;
 
   std::shared_ptr<regex_t> regex_;
+  std::vector<std::string>
+      literals_;  ///< One for each alternative. In lower case if it is ignored.
+  bool ignores_case_ = false;
 };
 
 }  // namespace vxs::tools

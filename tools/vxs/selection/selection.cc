@@ -90,6 +90,18 @@ bool has_unlisted_changes(const reader::CommitRequests& listed) {
          listed.category == Op::kGap;
 }
 
+bool contains_text(std::string_view text, std::string_view part) {
+  return text.find(part) != std::string_view::npos;
+}
+
+/// The opposite of has_unlisted_changes() for a raw commit, which also has no truncated value.
+/// Returns false if in doubt. It runs for most commits, so it does not parse them.
+bool shows_all_changes(std::string_view commit) {
+  const std::size_t request = commit.find("Request: ");
+  return request != 0 && request != std::string_view::npos && commit[request - 1] == '\n' &&
+         !contains_text(commit, store::kEllipsis) && !contains_text(commit, "Gap: ");
+}
+
 /// A record of a squashed commit shares its tree with other records. If its list is truncated, any
 /// of the commit's changes may be its own, and it is shown rather than hidden.
 bool may_have_changed(const reader::CommitRequests& listed, const std::string& path) {
@@ -121,6 +133,8 @@ class Selection::Matcher {
         has_path_or_device())
       read_budget_ = operands.since.empty() ? kMaxSearchedForReads : UINT64_MAX;
     add_key_filters();
+    if (grep_ || !value_.empty())
+      filter.text_filter = std::bind_front(&Matcher::may_match_text, this);
     return {};
   }
 
@@ -263,6 +277,14 @@ class Selection::Matcher {
       filter.key_filters.push_back(std::move(predicate));
   }
 
+  [[nodiscard]] bool may_match_text(std::string_view commit) const {
+    // The subjects of the records in a squashed or aggregate commit are not in its text.
+    const bool lacks_text =
+        !contains_text(commit, value_) ||
+        (grep_ && !grep_->may_be_found_in(commit) && !contains_text(commit, "Record: "));
+    return !lacks_text || !shows_all_changes(commit);
+  }
+
   /// Compares the commit's tree with its parent's, at and below `path`.
   [[nodiscard]] Result<bool> any_change(const reader::HistoryCommit& commit, std::string_view path,
                                         const ChangePredicate& accepts) const {
@@ -306,18 +328,18 @@ class Selection::Matcher {
   [[nodiscard]] Result<bool> matches_changes(const reader::HistoryCommit& commit,
                                              const reader::CommitRequests& listed) const {
     const Seq seq = commit.message.newest_seq();
-    bool is_conclusive = !has_unlisted_changes(listed);
     for (const reader::CommitRequest& request : listed.requests) {
       if (op_ != Op::kNone && request.op != op_) continue;
       if (nodes.contains(request.path, seq)) {
-        if (request.new_value.find(value_) != std::string::npos) return true;
-        is_conclusive = is_conclusive && !request.new_value.ends_with(store::kEllipsis);
+        if (contains_text(request.new_value, value_)) return true;
+        const std::string whole = VXS_TRY(read_truncated_value(commit, request));
+        if (contains_text(whole, value_)) return true;
       } else if (request.op == Op::kRm && value_.empty()) {
         const bool is_match = VXS_TRY(removes_descendant(commit, request.path));
         if (is_match) return true;
       }
     }
-    if (is_conclusive) return false;
+    if (!has_unlisted_changes(listed)) return false;
     const bool accepts_any_op =
         op_ == Op::kNone || (listed.requests.empty() && op_ == listed.category);
     return any_change(commit, nodes.root(), [&](const reader::NodeChange& change) {
@@ -325,6 +347,34 @@ class Selection::Matcher {
              may_have_changed(listed, change.path) &&
              protocol::escaped(change.new_value.value_or("")).find(value_) != std::string::npos;
     });
+  }
+
+  /// Returns the escaped value from the commit's tree if the message truncates it, otherwise "".
+  [[nodiscard]] Result<std::string> read_truncated_value(
+      const reader::HistoryCommit& commit, const reader::CommitRequest& request) const {
+    if (!request.new_value.ends_with(store::kEllipsis)) return std::string();
+    const reader::TreeView tree(repository_, commit.tree);
+    const auto node = VXS_TRY(tree.find(request.path));
+    if (!node) return std::string();
+    return protocol::escaped(VXS_TRY(tree.value(*node)));
+  }
+
+  /// Whether `tree` has a selected node at or below `path`. Reads neither values nor permissions.
+  [[nodiscard]] Result<bool> has_selected_node(const reader::TreeView& tree,
+                                               const std::string& path, Seq seq) const {
+    std::vector<std::pair<std::string, reader::HistoryNode>> pending;
+    if (auto top = VXS_TRY(tree.find(path))) pending.emplace_back(path, *std::move(top));
+    while (!pending.empty()) {
+      const auto [parent, node] = std::move(pending.back());
+      pending.pop_back();
+      if (nodes.contains(parent, seq)) return true;
+      if (node.kind != reader::HistoryNode::Kind::kDirectory) continue;
+      auto children = VXS_TRY(tree.children(node));
+      for (reader::HistoryChild& child : children)
+        pending.emplace_back((parent == "/" ? "" : parent) + '/' + child.name,
+                             std::move(child.node));
+    }
+    return false;
   }
 
   /// Whether the removal of `path` also removed a selected node.
@@ -335,6 +385,9 @@ class Selection::Matcher {
     // No tree shows a node that was created and removed within one squashed commit.
     if (commit.enclosing_range && nodes.is_in_vm(path, seq)) return true;
     const std::string& deeper = path.size() > nodes.root().size() ? path : nodes.root();
+    if (commit.parents.empty()) return false;
+    const auto parent = VXS_TRY(reader::read_commit_head(repository_, commit.parents.front()));
+    if (!VXS_TRY(has_selected_node({repository_, parent.tree}, deeper, seq))) return false;
     return any_change(commit, deeper, [&](const reader::NodeChange& change) {
       return change.removed && nodes.contains(change.path, seq);
     });
@@ -345,15 +398,15 @@ class Selection::Matcher {
                                           const reader::CommitRequests& listed) const {
     const auto search = [this](const std::string& text) { return grep_->is_found_in(text); };
     if (search(commit.subject)) return true;
-    bool is_conclusive = !has_unlisted_changes(listed);
     for (const reader::CommitRequest& request : listed.requests) {
       const std::string& value = request.new_value;
       const bool is_quoted = value.size() >= 2 && value.starts_with('"') && value.ends_with('"');
       if (search(request.path) || search(is_quoted ? value.substr(1, value.size() - 2) : value))
         return true;
-      is_conclusive = is_conclusive && !value.ends_with(store::kEllipsis);
+      const std::string whole = VXS_TRY(read_truncated_value(commit, request));
+      if (!whole.empty() && search(whole)) return true;
     }
-    if (is_conclusive) return false;
+    if (!has_unlisted_changes(listed)) return false;
     return any_change(commit, "/", [&](const reader::NodeChange& change) {
       return may_have_changed(listed, change.path) &&
              (search(change.path) || search(protocol::escaped(change.new_value.value_or(""))));

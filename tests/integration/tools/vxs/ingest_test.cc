@@ -48,7 +48,7 @@ class IngestTest : public testing::Test {
     const VxsResult result = run_vxs({"ingest", file, "--output", file + ".git"});
     EXPECT_EQ(result.exit_code, 0);
     // A slow machine also reports progress.
-    EXPECT_EQ(std::regex_replace(result.err, std::regex("ingesting: .*\n"), ""), "");
+    EXPECT_EQ(result.err, "");
     return file + ".git";
   }
 

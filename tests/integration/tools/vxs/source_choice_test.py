@@ -154,16 +154,6 @@ class SourceChoiceTest(unittest.TestCase):
         self.assertRegex(get(metrics), r'config-invalid.*} 1\n')
         self.expect("vxs --state-dir state read /tool/a", text="live")
 
-    def test_commands_that_wait_silently_cancel_the_busy_notice(self):
-        def is_cancelled(pid):
-            ignored = pathlib.Path(f"/proc/{pid}/status").read_text().split("SigIgn:")[1].split()[0]
-            return int(ignored, 16) >> (signal.SIGVTALRM - 1) & 1
-
-        self.start_daemon()
-        for command in f"metrics --listen {free_port()}", "log --follow /absent", "wait /absent":
-            pid = self.spawn(f"vxs {command}").pid
-            wait_until(lambda: is_cancelled(pid), f"'{command}' has cancelled the notice")
-
     def test_a_hung_daemon_with_a_full_backlog_only_delays_queries(self):
         self.start_daemon("--state-dir elsewhere")
         pid = json.loads(self.expect("vxs status --json", (0, 1)))["daemon"]["pid"]

@@ -8,6 +8,7 @@ vxs_test(history_test
     meta_file_test.cc
     object_hasher_test.cc
     missing_periods_test.cc
+    query_cache_test.cc
     revision_test.cc
     squash_policy_test.cc
     tree_view_test.cc
