@@ -42,6 +42,13 @@ endforeach()
 # The smoke test. It checks no times, because they vary too much on a shared machine.
 vxs_add_test(bench_quick PYTHON publish_test.py RUNS benchmark)
 
+# The limits hold only for optimised code.
+if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo" AND NOT VXS_SANITIZE)
+  vxs_add_test(bench_whole_history
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/whole-history --changes 60000 --slack 1.5
+    RUNS vxenstored vxs web_make_history)
+endif()
+
 vxs_add_test(bench_measures_baseline
   COMMAND benchmark --quick --baseline ${PROJECT_BINARY_DIR}
     --output ${CMAKE_CURRENT_BINARY_DIR}/baseline empty-read-1

@@ -247,6 +247,8 @@ SUITES = [
              sized size history_process_integration_test --gtest_filter='Stop.*:Rotation.*'""", 1_000_000),
     Suite("queries", "perf", 6, ALONE, "Compare the CPU time of each vxs query on {} changes with Git's",
           "sized size vxs_integration_test --gtest_filter='QueryLatencyTest.*'", 1_000_000),
+    Suite("whole-history", "perf", 8, ALONE, "Compare searches, clones and fsck on {} changes with Git",
+          "tests/bench/whole-history --changes $size", 1_000_000),
     Suite("web-ui", "perf", 6, ALONE, "Measure the latency and resource usage of the web UI on {} changes",
           "sized size tests/system/web/run performance", 1_000_000),
     Suite("copies", "perf", 10, ALONE, "Measure the lag and the cost of the histories' copies with 3 and {} hosts",
