@@ -81,6 +81,11 @@ void ProgramSelector::handle_exec(Message& message) {
   VXS_CRASH_POINT("supervisor-exec-read");
 }
 
+Update ProgramSelector::update() const noexcept {
+  if (is_on_trial()) return timed_out_ ? Update::kTimedOut : Update::kOnTrial;
+  return next_ ? Update::kRequested : Update::kNone;
+}
+
 void ProgramSelector::begin_trial() {
   spdlog::info("supervisor: live update: starting {}", next_->binary.path());
   previous_ = std::exchange(current_, std::move(*next_));

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "daemon/supervisor/child.hh"
+#include "daemon/supervisor/next_step.hh"
 #include "daemon/supervisor/protocol/message.hh"
 
 namespace vxs::supervisor {
@@ -62,8 +63,8 @@ class ProgramSelector {
   void end_trial() noexcept;
 
   // --- After the daemon has exited -------------------------------------------
-  /// Returns true if the daemon requested a live update before it exited.
-  [[nodiscard]] bool update_pending() const noexcept { return next_.has_value(); }
+  [[nodiscard]] Update update() const noexcept;
+  /// Requires Update::kRequested.
   void begin_trial();
   [[nodiscard]] bool is_on_trial() const noexcept { return previous_.has_value(); }
   /// Reverts to the old binary after the new one exited with wait status `status`. Requires

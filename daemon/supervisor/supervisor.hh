@@ -4,7 +4,6 @@
 
 #include <chrono>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -17,10 +16,13 @@
 #include "daemon/supervisor/acceptor.hh"
 #include "daemon/supervisor/broker.hh"
 #include "daemon/supervisor/child.hh"
+#include "daemon/supervisor/crash_recorder.hh"
 #include "daemon/supervisor/kept_descriptors.hh"
+#include "daemon/supervisor/next_step.hh"
 #include "daemon/supervisor/program_selector.hh"
 #include "daemon/supervisor/protocol/channel.hh"
 #include "daemon/supervisor/protocol/handover.hh"
+#include "daemon/supervisor/restart_schedule.hh"
 #include "daemon/supervisor/service_manager.hh"
 #include "daemon/supervisor/transfer.hh"
 #include "daemon/supervisor/watchdog.hh"
@@ -87,7 +89,8 @@ inline constexpr int kRestartExitCode = 75;
 /// the binary is not found, or if a transfer or a system call fails.
 [[nodiscard]] Result<int> run(const Options& options);
 
-/// Implements run(). Not thread-safe.
+/// Implements run(). This class collects events and performs steps; next_step.hh chooses the step
+/// that follows each exit. Not thread-safe.
 class Supervisor {
  public:
   /// `max_descriptors` limits the number of kept descriptors.
@@ -104,37 +107,55 @@ class Supervisor {
   using Clock = std::chrono::steady_clock;
   using Deadline = std::optional<Clock::time_point>;
 
-  /// Returns true if clients may be connected, in which case a failed daemon must be restarted.
-  [[nodiscard]] bool may_have_clients() const noexcept { return ever_ready_ || has_predecessor_; }
-  [[nodiscard]] bool is_ready() const noexcept { return ready_since_.has_value(); }
-  void start_child();
+  /// Everything that ends with one daemon process. Empty between an exit and the next start.
+  struct Daemon {
+    Child process;
+    Channel channel;
+    Watchdog watchdog;
+    Deadline ready_since;
+    bool has_sent_stopping = false;
+    Deadline repeat_stop_at;  ///< See stop_daemon().
+    Deadline receive_at;      ///< While set, its messages do not end a poll(); see accept().
+    Handover handover = Handover::kNone;
+    HandoverPlan plan;          ///< Valid for Handover::kPlanned.
+    Descriptor reexec_channel;  ///< Received with REEXEC.
+    Channel successor;          ///< The new supervisor for which this daemon was killed.
+  };
+
+  [[nodiscard]] bool may_have_clients() const noexcept { return stage_ != Stage::kFresh; }
+  [[nodiscard]] bool is_ready() const noexcept { return daemon_.ready_since.has_value(); }
+  [[nodiscard]] bool is_stopping() const noexcept { return shutdown_ != Shutdown::kNone; }
+  [[nodiscard]] State state() const;
+  /// Releases what this process leaves behind, and returns the result of run().
+  [[nodiscard]] Result<int> finish(Result<int> outcome);
+
+  // A running daemon.
+  void start_daemon();
   void send_hello();
-  void receive();
+  void receive(int max_messages);
   void handle(Message& message);
   void handle_ready(std::uint64_t capacity);
   void notify_ready();
+  void release(const std::string& name);
+  void mark_running();
   void reset_watchdog();
   /// Acts on a daemon that has been silent until the watchdog's deadline.
   void handle_silence(Clock::time_point now);
+
+  // The steps between two daemons.
   /// `known_status` is the daemon's wait status, if it is available.
   void handle_exit(pid_t pid, std::optional<int> known_status);
-  /// Schedules the restart that the daemon has requested. Returns false if it counts as a crash.
-  [[nodiscard]] bool schedule_planned_restart();
-  /// Updates the crash record, once the socket is known.
-  void record_crash(std::string_view cause);
-  /// Writes unsaved_crashes_ to the crash record, as far as possible.
-  Result<void> save_crashes();
-  void record_disconnect(std::string_view cause);
-  /// Sets the running marker (daemon/process/crash_record.hh), once the socket is known.
-  /// Records a crash if the previous supervisor left it behind.
-  void mark_running();
-  void clear_running_marker();
+  void handle_failed_fork(const Error& error);
+  void exit_after(const Decision& decision);
+  /// `cause` describes the last start.
+  void abandon_takeover(const Decision& decision, const std::string& cause);
   /// Rolls back a live update whose new binary exited with wait status `status`.
   void roll_back_update(int status);
   void restart_now();
-  void schedule_restart();
+  void retry_load();
+  void count_restart() noexcept;
 
-  void release(const std::string& name);
+  // The main loop.
   void check_deadlines(Clock::time_point now);
   [[nodiscard]] int poll_timeout(Clock::time_point now) const;
   void run_once();
@@ -143,20 +164,16 @@ class Supervisor {
   // Shutdown, hot swap, transfer and re-exec.
   void handle_signal();
   void handle_stop(const process::Signal& signal);
-  void stop_child();
+  void stop_daemon();
   void begin_shutdown();
-  [[nodiscard]] bool must_resume_shutdown(int status);
-  [[nodiscard]] bool consume_restart() noexcept;
   void hold(bool held);
-  void hand_over();
+  void hand_over(const HandoverPlan& plan);
   /// Returns false if the service manager has not received the changes.
   [[nodiscard]] bool leave_service_manager();
-  /// Ends a takeover that has used up its time or its starts. `cause` describes the last start.
-  [[nodiscard]] bool abandon_takeover_if_due(const std::string& cause);
   void offer_transfer();
   [[nodiscard]] bool can_transfer() const noexcept;
   void begin_transfer();
-  void finish_transfer();
+  void finish_transfer(Channel successor);
   /// If a new supervisor binary has been installed, executes it. The new supervisor then adopts the
   /// running daemon.
   void reexec();
@@ -170,42 +187,21 @@ class Supervisor {
   Acceptor acceptor_;
   ProgramSelector selector_;
   Broker broker_;
-
-  // State of the current daemon process.
-  Child child_;
-  Channel channel_;
-  Watchdog watchdog_;
-  Deadline ready_since_;         ///< Unset while the daemon is not ready.
-  bool child_stopping_ = false;  ///< The daemon has sent STOPPING.
-  std::uint64_t starts_ = 0;
-  int previous_status_ = 0;  ///< Wait status of the previous daemon.
-  Deadline restart_at_;
-  std::chrono::milliseconds backoff_{0};  ///< Delay before the next restart.
-  /// Consecutive planned restarts of daemons that had been ready for less than a second.
-  int quick_restarts_ = 0;
-  std::vector<Child> stuck_children_;  ///< Replaced daemons that are blocked in the kernel.
-  /// The socket whose running marker this supervisor must clear. It stays known after the daemon
-  /// has released the descriptor.
-  std::string marked_socket_;
-  /// The wall-clock time and cause of the crashes that a full file system has not accepted yet.
-  std::deque<std::pair<std::int64_t, std::string>> unsaved_crashes_;
-
-  bool has_predecessor_ = false;  ///< Descriptors were received before the first daemon started.
-  bool ever_ready_ = false;       ///< At least one daemon has become ready.
-  bool sighup_pending_ = false;   ///< SIGHUP arrived before the daemon was ready.
-  bool stopping_ = false;         ///< The daemon's next exit is final, unless it is killed.
-  bool stop_requested_ = false;   ///< The administrator has run `vxs stop`.
-  Deadline repeat_stop_at_;
-  int shutdown_restarts_ = 0;
-  std::optional<HandoverPlan> handover_plan_;  ///< Executed when the daemon exits.
-  bool handover_invalid_ = false;              ///< HANDOVER was received but could not be parsed.
-  Descriptor reexec_channel_;                  ///< Received with REEXEC.
+  CrashRecorder recorder_;
+  RestartSchedule restarts_;
   std::unique_ptr<TransferListener> transfer_listener_;
-  Channel successor_;           ///< Receives the descriptors when the daemon exits.
-  Deadline takeover_deadline_;  ///< Set until the first READY; see Options::takeover_timeout.
-  std::optional<Error> takeover_error_;
-  std::optional<int> exit_code_;
-  Deadline receive_at_;  ///< While set, messages from the daemon do not end a poll().
+
+  Stage stage_ = Stage::kFresh;
+  Clock::time_point takeover_deadline_;  ///< Valid in Stage::kTakeover.
+  Shutdown shutdown_ = Shutdown::kNone;
+  int shutdown_restarts_ = 0;
+  std::optional<Result<int>> outcome_;  ///< Ends the main loop.
+
+  Daemon daemon_;
+  std::uint64_t starts_ = 0;
+  int previous_status_ = 0;            ///< Wait status of the previous daemon.
+  std::vector<Child> stuck_children_;  ///< Replaced daemons that are blocked in the kernel.
+  bool sighup_pending_ = false;        ///< SIGHUP arrived before the daemon was ready.
   std::chrono::seconds limit_check_interval_;
   Clock::time_point limit_check_at_;
 };

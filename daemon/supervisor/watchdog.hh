@@ -20,8 +20,6 @@ class Watchdog {
   using Clock = std::chrono::steady_clock;
   static constexpr std::chrono::seconds kKillDelay{2};
 
-  /// Resets the watchdog for a new daemon process.
-  void reset() noexcept { *this = Watchdog(); }
   /// Restarts the timer after a message from the daemon. A zero `timeout` disables the timer. Has
   /// no effect once SIGABRT has been issued.
   void feed(std::chrono::milliseconds timeout) {
@@ -34,8 +32,6 @@ class Watchdog {
   void expect_exit() {
     if (deadline_) deadline_ = std::min(*deadline_, Clock::now() + kKillDelay);
   }
-  /// Stops the timer after the daemon has exited.
-  void stop() noexcept { deadline_.reset(); }
 
   [[nodiscard]] std::optional<Clock::time_point> deadline() const noexcept { return deadline_; }
   [[nodiscard]] bool has_aborted() const noexcept { return has_aborted_; }

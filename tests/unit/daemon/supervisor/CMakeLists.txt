@@ -3,6 +3,7 @@ vxs_test(supervisor_test
     broker_test.cc
     channel_test.cc
     handover_test.cc
+    next_step_test.cc
     protocol_version_test.cc
   LINK vxs_supervisor vxs_test_support
   LABELS sanitize)
