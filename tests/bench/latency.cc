@@ -6,6 +6,7 @@
 #include <array>
 #include <chrono>
 #include <cstdlib>
+#include <thread>
 
 #include "store/base/descriptor.hh"
 #include "tests/bench/server.hh"
@@ -44,27 +45,31 @@ void time_each(unsigned count, std::vector<double>& times_us, const std::functio
 }  // namespace
 
 void measure_latencies(const std::string& socket_path, unsigned count, Latencies& latencies) {
-  Frame read;
-  {
-    Client client(socket_path);
-    const std::string directory = create_backend(client, 0);
-    read = read_request(directory + "/r1");
-    const auto write = [&](const char* name) {
-      return write_request(directory + name, fresh_value());
-    };
-    time_each(count, latencies["read"], [&] { client.call(read); });
-    time_each(count, latencies["write"], [&] { client.call(write("/w1")); });
-    time_each(count / 5, latencies["transaction"], [&] {
-      // The echo server's reply is empty, and counts as 0.
-      const std::string reply = client.call(request(support::kTransactionStart, {""}));
-      const auto id = static_cast<std::uint32_t>(std::strtoul(reply.c_str(), nullptr, 10));
-      for (const char* name : {"/r1", "/r2", "/r3"})
-        client.call(read_request(directory + name), id);
-      for (const char* name : {"/w1", "/w2", "/w3"}) client.call(write(name), id);
-      client.call(request(support::kTransactionEnd, {"T"}), id);
-    });
+  Client client(socket_path);
+  const std::string directory = create_backend(client, 0);
+  const Frame read = read_request(directory + "/r1");
+  const auto write = [&](const char* name) {
+    return write_request(directory + name, fresh_value());
+  };
+  time_each(count, latencies["read"], [&] { client.call(read); });
+  time_each(count, latencies["write"], [&] { client.call(write("/w1")); });
+  time_each(count / 5, latencies["transaction"], [&] {
+    // The echo server's reply is empty, and counts as 0.
+    const std::string reply = client.call(request(support::kTransactionStart, {""}));
+    const auto id = static_cast<std::uint32_t>(std::strtoul(reply.c_str(), nullptr, 10));
+    for (const char* name : {"/r1", "/r2", "/r3"}) client.call(read_request(directory + name), id);
+    for (const char* name : {"/w1", "/w2", "/w3"}) client.call(write(name), id);
+    client.call(request(support::kTransactionEnd, {"T"}), id);
+  });
+}
+
+void measure_connections(const std::string& socket_path, unsigned count, Latencies& latencies) {
+  const Frame read = read_request("/tool");
+  for (; count > 0; --count) {
+    time_each(1, latencies["connect"], [&] { Client(socket_path).call(read); });
+    // Delay: the gap is part of the workload, because it lets the CPUs become idle.
+    std::this_thread::sleep_for(std::chrono::milliseconds(2));
   }
-  time_each(count / 50, latencies["connect"], [&] { Client(socket_path).call(read); });
 }
 
 EchoServer::EchoServer() : process_([this] { return serve_echoes(socket_path_); }) {

@@ -13,9 +13,13 @@ namespace vxs::bench {
 // In microseconds, by operation: read, write, transaction or connect.
 using Latencies = std::map<std::string, std::vector<double>>;
 
-// Adds the latencies of `count` READs and WRITEs, and of fewer transactions and new connections.
-// Uses one connection at a time. Throws BenchError on failure.
+// Adds the latencies of `count` READs and WRITEs, and of fewer transactions, all on one
+// connection. Throws BenchError on failure.
 void measure_latencies(const std::string& socket_path, unsigned count, Latencies& latencies);
+
+// Adds the latencies of `count` connections with one READ each. They are 2 ms apart, as from a
+// hotplug script. Throws BenchError on failure.
+void measure_connections(const std::string& socket_path, unsigned count, Latencies& latencies);
 
 // The floor for any daemon: a process that returns each request unchanged, to one client at a time.
 class EchoServer {

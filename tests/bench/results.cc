@@ -41,10 +41,11 @@ Row against_peer(const std::string& name, const std::string& title, const std::s
 }
 
 void add_latency_rows(std::vector<Row>& rows) {
-  const std::vector<std::pair<std::string, std::string>> titles{{"read", "READ"},
-                                                                {"write", "WRITE"},
-                                                                {"transaction", "Transaction"},
-                                                                {"connect", "Connect and READ"}};
+  const std::vector<std::pair<std::string, std::string>> titles{
+      {"read", "READ"},
+      {"write", "WRITE"},
+      {"transaction", "Transaction"},
+      {"connect", "Connect and READ, 2 ms apart"}};
   for (const auto& [operation, title] : titles) {
     const std::string name = "latency-" + operation, quantity = operation + "-us";
     rows.push_back(against_peer(name, title + ": median latency", "latency", quantity));
@@ -147,10 +148,12 @@ std::vector<Row> all_rows() {
     {"scale-memory", "Unpageable memory per domain, 4,000 domains", "KiB",
      "scale/ours/memory-per-domain"},
 
-    {"restart-pause", "Pause after a crash, 1,000 domains", "ms", "restart/ours/pause"},
-    {"restart-tail", "The same, directly after 10,000 writes", "ms", "restart/ours/tail-pause"},
-    {"restart-update", "Pause during a live update, 1,000 domains", "ms",
-     "restart/ours/update-pause"},
+    {"restart-pause", "Pause after a crash, 1,000 domains, against C xenstored's live update", "ms",
+     "restart/ours/pause", {"restart/c/update-pause"}},
+    {"restart-tail", "The same, directly after 10,000 writes", "ms",
+     "restart/ours/tail-pause", {"restart/c/update-pause"}},
+    {"restart-update", "Pause during a live update, 1,000 domains, against C xenstored", "ms",
+     "restart/ours/update-pause", {"restart/c/update-pause"}},
 
     {"siblings-retries", "Retries of transactions on siblings", "",
      "empty-siblings-8/ours/retries", {}, 0, Gate::kAllRuns},

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <filesystem>
 #include <future>
 #include <list>
 #include <thread>
@@ -20,6 +21,7 @@
 #include "tests/bench/script_shell.hh"
 #include "tests/bench/usage.hh"
 #include "tests/bench/workloads.hh"
+#include "tests/support/contents.hh"
 
 namespace vxs::bench {
 
@@ -90,17 +92,26 @@ double crash_pause_ms(Host& host) {
   return elapsed_ms - main_thread_delay_us(pid) / 1e3;
 }
 
-// Live-updates the daemon to the same binary. Returns the highest latency of probe(), without the
-// time spent waiting for a CPU.
+// C xenstored keeps its pid in a live update, and appends -U to its command line.
+bool is_updated(const Server& server, pid_t old_pid) {
+  if (server.options().kind == ServerKind::kVxenstored) return server.serving_pid() != old_pid;
+  const std::string arguments = support::contents(fmt::format("/proc/{}/cmdline", old_pid));
+  return arguments.ends_with(std::string_view("-U\0", 3));
+}
+
+// Live-updates the daemon to the same binary, for the first time. Returns the highest latency of
+// probe(), without the time that the new daemon spent waiting for a CPU.
 double live_update_pause_ms(Host& host) {
   Server& server = host.server();
   const pid_t old_pid = server.serving_pid();
-  const std::string binary = server.options().build / "daemon" / "vxenstored";
+  const bool keeps_pid = server.options().kind == ServerKind::kStockC;
+  const std::string binary = std::filesystem::read_symlink(fmt::format("/proc/{}/exe", old_pid));
   Client control(server.socket_path());
   const auto check = [](const std::string& reply) {
     if (!reply.starts_with("OK")) throw BenchError("cannot update the daemon: " + reply);
   };
   check(control.call(request(support::kControl, {"live-update", "-f", binary})));
+  const double earlier_delay_us = keeps_pid ? main_thread_delay_us(old_pid) : 0;
   auto reply = std::async(std::launch::async, [&] {
     return control.call(request(support::kControl, {"live-update", "-s"}));
   });
@@ -109,13 +120,13 @@ double live_update_pause_ms(Host& host) {
   // Delay: paces the probes.
   for (bool is_replaced = false; !is_replaced; std::this_thread::sleep_for(200us)) {
     if (Clock::now() > deadline) throw BenchError("the live update did not replace the daemon");
-    is_replaced = server.serving_pid() != old_pid;
+    is_replaced = is_updated(server, old_pid);
     const auto start = Clock::now();
     probe(host);
     longest_ms = std::max(longest_ms, ms_since(start));
   }
   check(reply.get());
-  return longest_ms - main_thread_delay_us(server.serving_pid()) / 1e3;
+  return longest_ms - (main_thread_delay_us(server.serving_pid()) - earlier_delay_us) / 1e3;
 }
 
 // Returns the CPU time of a vxs command, which must succeed.
@@ -277,6 +288,16 @@ class Scenarios {
         contender.publish();
       }
     }
+    // As on a real host, the scheduler chooses the CPUs for short connections.
+    for (Contender& contender : contenders) contender.host.server().settle();
+    const unsigned connections = settings_.quick ? 10 : 250;
+    for (unsigned turn = 0; turn < turns(); ++turn) {
+      measure_connections(echo.socket_path(), connections, by_server["echo"]);
+      for (Contender& contender : contenders) {
+        measure_connections(contender.host.server().socket_path(), connections,
+                            by_server[contender.name]);
+      }
+    }
     for (const auto& [server, latencies] : by_server) {
       for (const auto& [operation, times] : latencies) {
         const std::string key = fmt::format("latency/{}/{}", server, operation);
@@ -380,6 +401,11 @@ class Scenarios {
 
   void restart() {
     for (Contender& contender : our_servers()) measure_pauses(contender);
+    // C xenstored cannot survive a crash, so its live update is the reference for all pauses.
+    Contender stock("c", ServerOptions{ServerKind::kStockC});
+    stock.host.populate(scaled(1000));
+    stock.host.server().settle();
+    record("restart", stock, "update-pause", live_update_pause_ms(stock.host));
   }
 
  private:
