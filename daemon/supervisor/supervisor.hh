@@ -2,11 +2,14 @@
 // it after a crash. See docs/explanation/architecture.md, "Supervisor".
 #pragma once
 
+#include <poll.h>
+
 #include <chrono>
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -115,7 +118,7 @@ class Supervisor {
     Deadline ready_since;
     bool has_sent_stopping = false;
     Deadline repeat_stop_at;  ///< See stop_daemon().
-    Deadline receive_at;      ///< While set, its messages do not end a poll(); see accept().
+    Deadline receive_at;      ///< While set, its messages do not end a poll(); see run_once().
     Handover handover = Handover::kNone;
     HandoverPlan plan;          ///< Valid for Handover::kPlanned.
     Descriptor reexec_channel;  ///< Received with REEXEC.
@@ -132,6 +135,7 @@ class Supervisor {
   // A running daemon.
   void start_daemon();
   void send_hello();
+  void send_to_daemon();
   void receive(int max_messages);
   void handle(Message& message);
   void handle_ready(std::uint64_t capacity);
@@ -159,7 +163,8 @@ class Supervisor {
   void check_deadlines(Clock::time_point now);
   [[nodiscard]] int poll_timeout(Clock::time_point now) const;
   void run_once();
-  void accept(int listener);
+  /// Accepts one client from each readable listener. Returns false if there is no such listener.
+  bool accept_clients(std::span<const pollfd> listeners);
 
   // Shutdown, hot swap, transfer and re-exec.
   void handle_signal();
