@@ -40,6 +40,23 @@ std::string read_proc_file(pid_t pid, std::string_view name) {
   return read_start(open_proc_file(pid, name));
 }
 
+struct ProcessStat {
+  pid_t parent = 0;
+  std::string command;
+};
+
+/// /proc/PID/stat has the form "812 (name) S 790 …", where the name can contain any character.
+ProcessStat read_stat(pid_t pid) {
+  const std::string stat = read_proc_file(pid, "stat");
+  constexpr std::size_t kPpidOffset = 4;  // length of ") S "
+  const std::size_t name_begin = stat.find('(') + 1;
+  const std::size_t name_end = stat.rfind(')');
+  if (name_end == std::string::npos || name_end + kPpidOffset > stat.size()) return {};
+  std::string_view fields = std::string_view(stat).substr(name_end + kPpidOffset);
+  return {consume_integer<pid_t>(fields).value_or(0),
+          stat.substr(name_begin, name_end - name_begin)};
+}
+
 /// Returns the last service or scope in the process's cgroup path, for example "ssh.service" for
 /// "0::/system.slice/ssh.service".
 std::string read_systemd_unit(pid_t pid) {
@@ -123,14 +140,14 @@ std::string ScriptNames::read_arguments(pid_t pid) {
   return is_ready(kTimeout) ? arguments_.get() : std::string();
 }
 
-std::string ScriptNames::resolve(pid_t pid, std::string command) {
-  constexpr std::chrono::milliseconds kLifetime{100};
+std::string ScriptNames::resolve(pid_t pid, std::string command,
+                                 std::chrono::milliseconds max_age) {
   if (interpreter_flags(command).empty()) return command;
   Entry& entry = recent_.at(static_cast<std::size_t>(pid) % recent_.size());
   const auto now = std::chrono::steady_clock::now();
-  if (entry.pid != pid || entry.command != command || now >= entry.expiry) {
+  if (entry.pid != pid || entry.command != command || now - entry.read_at >= max_age) {
     const std::string arguments = read_arguments(pid);
-    entry = {pid, command, name_after_script(arguments, command), now + kLifetime,
+    entry = {pid, command, name_after_script(arguments, command), now,
              is_shell(command) && has_inline_command(arguments)};
   }
   return entry.script;
@@ -152,15 +169,7 @@ std::string CommandNameReader::read(pid_t pid) {
   return scripts_.resolve(pid, read_start(file_));
 }
 
-/// /proc/PID/stat has the form "812 (name) S 790 …", where the name can contain any character.
-pid_t read_parent_pid(pid_t pid) {
-  const std::string stat = read_proc_file(pid, "stat");
-  constexpr std::size_t kPpidOffset = 4;  // length of ") S "
-  const std::size_t name_end = stat.rfind(')');
-  if (name_end == std::string::npos || name_end + kPpidOffset > stat.size()) return 0;
-  std::string_view fields = std::string_view(stat).substr(name_end + kPpidOffset);
-  return consume_integer<pid_t>(fields).value_or(0);
-}
+pid_t read_parent_pid(pid_t pid) { return read_stat(pid).parent; }
 
 // The login and the unit cannot be cached per parent: the children of systemd or sshd differ in
 // both.
@@ -191,19 +200,23 @@ std::string describe_parent(pid_t pid, uid_t uid, CommandNameReader& parent_name
   return text + fmt::format("pid={} command={}", parent, protocol::escaped(name));
 }
 
-CallingProcess find_calling_process(pid_t pid, CommandNameReader& parent_names) {
+CallingProcess find_calling_process(pid_t pid, ScriptNames& scripts) {
   constexpr int kMaxAncestors = 8;
+  constexpr std::chrono::seconds kMaxNameAge{5};
   CallingProcess caller;
   bool is_found = false;
-  for (int i = 0; i < kMaxAncestors; ++i) {
-    pid = read_parent_pid(pid);
-    if (pid <= 1) break;
-    std::string name = parent_names.read(pid);
-    // A subshell has the name of its script, but a new pid each time.
-    if (is_found && (name.empty() || name != caller.command)) break;
+  ProcessStat child = read_stat(pid);
+  for (int i = 0; i < kMaxAncestors && child.parent > 1; ++i) {
+    pid = child.parent;
+    ProcessStat ancestor = read_stat(pid);
+    // A subshell has the command and the script of its parent, but a new pid each time.
+    if (is_found && (ancestor.command.empty() || ancestor.command != child.command)) break;
+    std::string name = scripts.resolve(pid, ancestor.command, kMaxNameAge);
+    if (is_found && name != caller.command) break;
     caller = {pid, std::move(name)};
-    const bool is_inline_shell = parent_names.scripts().is_inline_shell(pid, caller.command);
-    if (!is_inline_shell && !is_command_wrapper(caller.command)) is_found = true;
+    if (!scripts.is_inline_shell(pid, caller.command) && !is_command_wrapper(caller.command))
+      is_found = true;
+    child = std::move(ancestor);
   }
   return caller;
 }

@@ -27,8 +27,10 @@ class ScriptNames {
   explicit ScriptNames(std::string proc_dir) : proc_dir_(std::move(proc_dir)) {}
 
   /// Returns the start of the script's file name, or else `command`, the name of the process. Waits
-  /// for at most 250 ms, and reuses a result for 100 ms.
-  [[nodiscard]] std::string resolve(pid_t pid, std::string command);
+  /// for at most 250 ms, and reuses a result that is younger than `max_age`.
+  [[nodiscard]] std::string resolve(
+      pid_t pid, std::string command,
+      std::chrono::milliseconds max_age = std::chrono::milliseconds(100));
   /// Returns true if resolve() has just found `pid` to be a shell with the option -c. `name` is the
   /// result of that call.
   [[nodiscard]] bool is_inline_shell(pid_t pid, const std::string& name) const;
@@ -37,7 +39,7 @@ class ScriptNames {
   struct Entry {
     pid_t pid = 0;
     std::string command, script;
-    std::chrono::steady_clock::time_point expiry;
+    std::chrono::steady_clock::time_point read_at;
     bool is_inline_shell = false;
   };
 
@@ -54,7 +56,7 @@ class ScriptNames {
 class CommandNameReader {
  public:
   [[nodiscard]] std::string read(pid_t pid);
-  [[nodiscard]] const ScriptNames& scripts() const noexcept { return scripts_; }
+  [[nodiscard]] ScriptNames& scripts() noexcept { return scripts_; }
 
  private:
   pid_t pid_ = 0;
@@ -83,6 +85,11 @@ struct CallingProcess {
 
 /// Returns the program that runs process `pid`, which is unknown for a child of init. It skips the
 /// same wrappers as describe_parent(), and also the `sh -c` that system(3) starts.
-[[nodiscard]] CallingProcess find_calling_process(pid_t pid, CommandNameReader& parent_names);
+///
+/// The client waits during this call, because its ancestors may exit once it has a reply. The
+/// callers of up to one request in 16 are sampled, so the cost decides the tail latency of short
+/// connections. The function therefore reads one file per ancestor, and reuses the name of a script
+/// for five seconds: a thread for ScriptNames costs about as much as a whole connection.
+[[nodiscard]] CallingProcess find_calling_process(pid_t pid, ScriptNames& scripts);
 
 }  // namespace vxs::process

@@ -60,5 +60,27 @@ TEST(ScriptNames, SurvivesProcessWhoseArgumentsBlock) {
   EXPECT_TRUE(support::eventually([&] { return names.resolve(2, "sh") == "backup"; }));
 }
 
+TEST(ScriptNames, ReusesANameOnlyWithinTheCallersMaximumAge) {
+  const support::TempDir directory;
+  const std::filesystem::path proc = directory.path();
+  std::filesystem::create_directory(proc / "1");
+  std::ofstream(proc / "1/cmdline") << "sh" << '\0' << "/etc/backup";
+  ScriptNames names(proc.string());
+  ASSERT_TRUE(support::eventually([&] { return names.resolve(1, "sh") == "backup"; }));
+  std::ofstream(proc / "1/cmdline") << "sh" << '\0' << "/etc/restore";
+  EXPECT_EQ(names.resolve(1, "sh", std::chrono::hours(1)), "backup");
+  EXPECT_TRUE(support::eventually([&] { return names.resolve(1, "sh") == "restore"; }));
+}
+
+TEST(CallingProcess, IsTheParentAndIsUnknownAfterAnExit) {
+  support::ChildProcess child = start_shell();
+  const pid_t pid = child.pid();
+  ScriptNames names;
+  const CallingProcess caller = find_calling_process(pid, names);
+  EXPECT_EQ(caller.command, ::getpid() == 1 ? "" : read_command_name(::getpid()));
+  child.kill9();
+  EXPECT_EQ(find_calling_process(pid, names).command, "");
+}
+
 }  // namespace
 }  // namespace vxs::process
