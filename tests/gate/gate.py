@@ -8,11 +8,11 @@ import subprocess
 import sys
 import time
 
-from page import Page, Row
 from runner import PASSED, Run
+from state import Row, read_rows, write_rows
 from suites import ALONE, BOTH, GATE
 
-PAGE = "tests/gate/results.md"
+STATE = "tests/gate/results.tsv"
 NOT_DOCUMENTS = (":!*.md", ":!docs/man", ":!docs/pictures", ":!docs/demo.html")
 
 
@@ -63,10 +63,10 @@ def is_older(root, head, commit):
 
 
 def check_out(root, source, head):
-    """Updates the gate's checkout to `head`, unless only the page differs. Returns its commit."""
+    """Updates the gate's checkout to `head`, unless only the state differs. Returns its commit."""
     git(root, "init", "--quiet", source)
     git(source, "fetch", "--quiet", "--update-shallow", root, "HEAD")
-    target = head if differs(source, "HEAD", head, "--", f":!{PAGE}") else "HEAD"
+    target = head if differs(source, "HEAD", head, "--", f":!{STATE}") else "HEAD"
     git(source, "checkout", "--quiet", "--force", "--detach", target)
     git(source, "clean", "--quiet", "--force", "-d")
     return git(source, "rev-parse", "--short=8", "HEAD")
@@ -80,7 +80,7 @@ class Gate:
     """The gate for the commit that is checked out in `root`. Exits if another one is running."""
 
     def __init__(self, root, suites):
-        if differs(root, "HEAD", "--", *NOT_DOCUMENTS):
+        if differs(root, "HEAD", "--", *NOT_DOCUMENTS, f":!{STATE}"):
             sys.exit("cannot run the gate: it tests a commit, but the code has uncommitted changes")
         self._suites, self._work = suites, root / "build-gate"
         # A file in `ready` names the commit on which the suite has passed on this machine.
@@ -93,10 +93,25 @@ class Gate:
             sys.exit("cannot run the gate: it is already running")
         self._commit = check_out(root, self._source, git(root, "rev-parse", "HEAD"))
         self._is_older = functools.cache(functools.partial(is_older, root, self._commit))
-        self._page = Page(root / PAGE, suites, self._commit, self._is_older)
+        self._state = root / STATE
+        self._rows = read_rows(self._state)
+
+    def _record(self, row):
+        self._rows[row.suite] = row
+        write_rows(self._state, [self._rows[suite.name] for suite in self._suites if suite.name in self._rows])
+
+    def _report_summary(self):
+        rows = [self._rows[name] for name in GATE if name in self._rows]
+        passed = [row.suite for row in rows if row.result == PASSED]
+        older = [name for name in passed if self._is_older(self._rows[name].commit)]
+        failed = sum(row.failed for row in rows)
+        if older:
+            report(f"passed on older code: {', '.join(older)}")
+        report(f"the gate at commit {self._commit}: {len(passed) - len(older)} passed, {len(older)} passed on older "
+               f"code, {failed} failed, {len(GATE) - len(passed) - failed} not run")
 
     def _has_passed(self, name, keep_older):
-        row = self._page.rows.get(name)
+        row = self._rows.get(name)
         return bool(row) and row.result == PASSED and (keep_older or not self._is_older(row.commit))
 
     def _plan(self, names, ready):
@@ -105,11 +120,11 @@ class Gate:
         return new + [suite for suite in with_needs(self._suites, names, ready) if suite not in new]
 
     def _start(self, suite):
-        old = self._page.rows.get(suite.name)
+        old = self._rows.get(suite.name)
         (self._stamps / suite.name).unlink(missing_ok=True)
         run = Run(suite, self._source, self._source / "build", self._work / "logs",
                   seed=old.seed if old and old.result != PASSED else None)
-        self._page.record(Row(suite.name, self._commit, run.size, run.seed))
+        self._record(Row(suite.name, self._commit, run.size, run.seed))
         report(f"{suite.name}: started; log: {run.log}")
         return run
 
@@ -125,7 +140,7 @@ class Gate:
         """Returns whether the suite passed."""
         self._move_changes(run.log.with_suffix(".patch"))
         row = Row(run.suite.name, self._commit, run.size, run.seed, *run.finish())
-        self._page.record(row)
+        self._record(row)
         report(f"{row.suite}: {row.result.lower()} after {row.minutes:.1f} min (estimate: {run.suite.minutes})")
         if not row.failed:
             (self._stamps / row.suite).write_text(self._commit)
@@ -137,7 +152,6 @@ class Gate:
         names = names or [name for name in GATE if not self._has_passed(name, keep_older)]
         ready = {stamp.name for stamp in self._stamps.iterdir() if stamp.read_text() == self._commit} - set(names)
         pending, running = self._plan(names, ready), {}
-        self._page.write()
         report(f"suites to run: {len(pending)}, in about {estimate(pending, ready):.0f} min")
         while True:
             while suite := next_suite(pending, [run.suite for run in running.values()], ready,
@@ -152,5 +166,5 @@ class Gate:
                 ready.add(run.suite.name)
         for suite in pending:
             report(f"{suite.name}: not started; needs {', '.join(sorted(set(suite.needs) - ready)) or 'more time'}")
-        report(self._page.summary())
+        self._report_summary()
         return not pending and all(self._has_passed(name, keep_older) for name in names)

@@ -10,8 +10,8 @@ import sys
 import tempfile
 import unittest
 
-from gate import PAGE, git, next_suite, with_needs
-from page import parse
+from gate import STATE, git, next_suite, with_needs
+from state import read_rows
 from suites import ALONE, GATE, ONE, ROOT, SUITES, WAITS, Suite
 
 # Each suite logs its name, and runs the file of that name in $CONTROL.
@@ -69,7 +69,7 @@ class Command(unittest.TestCase):
             shutil.copytree(ROOT / directory, self.root / directory)
         shutil.copy(ROOT / "tests/long", self.root / "tests")
         shutil.copy(ROOT / ".gitignore", self.root)
-        (self.root / PAGE).unlink(missing_ok=True)
+        (self.root / STATE).unlink(missing_ok=True)
         git(self.root, "init", "--quiet")
         self.commit("tests/gate/suites.py", TRIVIAL_SUITES)
 
@@ -92,19 +92,22 @@ class Command(unittest.TestCase):
         self.assertNotIn("Traceback", output)
         self.assertEqual((process.returncode, (self.control / "ran").read_text().split()),
                          (status, ran.split()), output)
+        return output
 
-    def page(self):
-        return (self.root / PAGE).read_text()
+    def rows(self):
+        return read_rows(self.root / STATE)
 
     def test_resumes_after_the_time_limit(self):
         self.expect("gate --minutes 500", 1, "build a c")
-        self.assertIn("| `b` | | | | | Not run |", self.page())
-        self.commit(PAGE, "A note.\n")
+        self.assertEqual(list(self.rows()), ["build", "a", "c"])
+        self.commit(STATE, "")
+        self.assertIn("3 passed, 0 passed on older code, 0 failed, 1 not run", self.expect("gate --minutes 0", 1, ""))
         self.expect("gate", 0, "b")
-        page = self.page()
-        self.assertTrue(page.endswith("## Notes\nA note.\n"))
-        self.expect("gate", 0, "")
-        self.assertEqual(self.page(), page)
+        rows = self.rows()
+        self.assertEqual([(row.suite, row.size) for row in rows.values()],
+                         [("build", 0), ("a", 1000), ("b", 0), ("c", 0)])
+        self.expect("gate", 0, "")  # The changed state is not uncommitted code.
+        self.assertEqual(self.rows(), rows)
 
     def test_kill_ends_the_suite_and_a_new_machine_resumes(self):
         os.mkfifo(self.control / "fifo")
@@ -117,26 +120,26 @@ class Command(unittest.TestCase):
                 process.kill()
                 fifo.read()
         self.assertIn("already running", second)
-        self.assertEqual(parse(self.page())[-1].result, "Not finished")
+        self.assertEqual(self.rows()["c"].result, "Not finished")
         shutil.rmtree(self.root / "build-gate")
         self.expect("gate", 0, "build c")
 
     def test_failure_stays_until_a_fix_passes_with_the_same_seed(self):
         self.expect("gate", 1, "build a b c rest", c='part false; echo rest >>"$CONTROL/ran"')
-        failure = parse(self.page())[-1]
+        failure = self.rows()["c"]
         self.assertEqual(failure.result, "Failed")
         self.commit("fix.cc")
         self.expect("gate", 0, "build c a b", c=f"[ $VXS_SEED = {failure.seed} ]")
-        self.assertEqual(parse(self.page().partition("## Earlier failures")[2]), [failure])
+        self.assertEqual((self.rows()["c"].result, self.rows()["c"].seed), ("Passed", failure.seed))
 
     def test_skip_is_a_failure_and_blocks_dependent_suites(self):
-        self.expect("gate", 1, "build a c", a="echo 'SKIP: missing package: etcd'")
-        self.assertIn("2 passed, 0 passed on older code, 1 failed, 1 not run", self.page())
+        output = self.expect("gate", 1, "build a c", a="echo 'SKIP: missing package: etcd'")
+        self.assertIn("2 passed, 0 passed on older code, 1 failed, 1 not run", output)
 
     def test_filter_without_a_match_is_a_failure(self):
         self.expect("gate", 1, "build a c", a="echo '[==========] 0 tests from 0 test suites ran.'",
                     c="python3 -m unittest -k nothing json || true")
-        self.assertEqual(self.page().count("Skipped tests"), 2)
+        self.assertEqual([self.rows()[name].result for name in "ac"], ["Skipped tests"] * 2)
 
     def test_only_product_code_makes_results_older(self):
         self.expect("gate", 0, "build a b c")
@@ -145,17 +148,15 @@ class Command(unittest.TestCase):
         self.commit("tests/fix.cc")
         self.expect("gate", 0, "")
         self.commit("fix.cc")
-        self.expect("gate c", 0, "build c", c="[ -e fix.cc ]")
-        self.assertEqual(self.page().count("Passed, on older code"), 2)
+        self.assertIn("passed on older code: a, b\n", self.expect("gate c", 0, "build c", c="[ -e fix.cc ]"))
         self.expect("gate --keep-older", 0, "")
         (self.root / "fix.cc").write_text("uncommitted")
         self.expect("gate", 1, "")
 
     def test_other_suites_are_logged_but_do_not_count(self):
         self.expect("gate other", 1, "build other", other="false")
-        self.expect("gate", 0, "a b c")
-        self.assertIn("4 passed, 0 passed on older code, 0 failed, 0 not run", self.page())
-        self.assertEqual(parse(self.page().partition("## Other suites")[2])[0].result, "Failed")
+        self.assertIn("4 passed, 0 passed on older code, 0 failed, 0 not run", self.expect("gate", 0, "a b c"))
+        self.assertEqual(self.rows()["other"].result, "Failed")
 
     def test_documents_that_a_suite_writes_reach_the_working_tree(self):
         self.commit("README.md")
@@ -168,7 +169,7 @@ class Command(unittest.TestCase):
         self.expect("build b", 0, "build a b", build='touch "$build/CMakeCache.txt"')
         self.expect("b", 1, "a", a="false")
         self.expect("a --minutes 3 --seed 7", 0, "a", a="[ $size.$VXS_SEED = 3000.7 ]")
-        self.assertFalse((self.root / PAGE).exists())
+        self.assertFalse((self.root / STATE).exists())
 
 
 if __name__ == "__main__":
