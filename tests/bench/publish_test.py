@@ -26,16 +26,24 @@ class Publish(unittest.TestCase):
                 self.skipTest("the benchmark cannot run on this machine")
             self.assertEqual(status, 0)
             for version in ("first-version", "second-version"):
-                PUBLISH["update_documents"](root, root, version, "old-version")
+                PUBLISH["update_documents"](root, root, version)
+            self.assertNotIn("not measured", (root / "results.md").read_text())
             readme, page, details = ((root / name).read_text() for name in DOCUMENTS)
         write = re.search(r"\| Latency of a write( \| \S+ µs\S*){3} \|", page)
         self.assertIn(write[0], readme)
-        self.assertLessEqual(len(page.splitlines()), 45)
+        self.assertLessEqual(len(page.partition("\n\n## ")[0].splitlines()), 45, "the comparison fits on a screen")
         self.assertIn("`large-list`", details)
-        self.assertNotIn("not measured", details)
-        for text in (page, details):
+        self.assertIn("| Row | Description | Measured | Reference | Ratio |\n", details)
+        for text in (readme, page, details):
             self.assertIn("second-version", text)
             self.assertNotIn("first-version", text)
+
+    def test_publishes_neither_targets_nor_baseline(self):
+        text = ("Versions.\n\n| Row | Description | Measured | Reference | Ratio | Target | Against the baseline |\n"
+                "|---|---|--:|--:|--:|--:|---|\n| `a` | A | 3 ms |  |  | 0.5 | **worse** |\n")
+        self.assertEqual(PUBLISH["published_columns"](text),
+                         "Versions.\n\n| Row | Description | Measured | Reference | Ratio |\n"
+                         "|---|---|--:|--:|--:|\n| `a` | A | 3 ms |  |  |")
 
     def test_marks_stock_daemon_that_wins(self):
         medians = {"a/ours/b": 31_400, "a/c/b": 9_140, "a/ocaml/b": 1_200_000}
