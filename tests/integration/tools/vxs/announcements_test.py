@@ -7,7 +7,7 @@ import subprocess
 import sys
 import unittest
 
-from programs import BUILD, wait_until
+from programs import BUILD, SOURCE, wait_until
 from simulated_host import MINUTE, SimulatedHost
 from wire_client import Type
 
@@ -70,6 +70,13 @@ class FailedVmTest(HostTest):
         self.assertEqual(self.announced(), [("web", "hotplug_error")])
         self.host.advance(3 * MINUTE)
         self.assertEqual(self.announced(), [])
+
+    def test_readme_shows_the_real_alert(self):
+        [shown] = re.findall(r"(?m)^# vxs status \| head -n 1\n(.*)\n```", (SOURCE / "README.md").read_text("utf-8"))
+        self.fail_start("vm02")
+        self.host.sync()
+        actual = self.host.vxs("status").stdout.splitlines()[0]
+        self.assertEqual(*(re.sub(r"\d{4}-\d\d-\d\d [\d:]{8}", "TIME", line) for line in (shown, actual)))
 
     def test_crash_outlasts_a_restart_for_ten_minutes(self):
         old, other = self.host.start_vm("old"), self.host.start_vm("other")
