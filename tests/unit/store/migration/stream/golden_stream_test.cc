@@ -1,4 +1,4 @@
-// Tests the state stream reader and writer against golden files: hand-written streams and a dump
+// Tests the state stream reader and writer against golden files: model-labelled streams and a dump
 // from the packaged C xenstored. See golden/README.md.
 //
 // IDs such as H8 in test names refer to docs/internals/conformance.md.
