@@ -96,6 +96,12 @@ std::optional<QueryCache> QueryCache::open(const fs::path& root, const std::stri
   return cache;
 }
 
+void QueryCache::clear(const fs::path& root) {
+  if (!is_private_cache(root)) return;
+  std::error_code ignored;
+  for (const fs::path& directory : list_cached_histories(root)) fs::remove_all(directory, ignored);
+}
+
 std::vector<std::string> QueryCache::list() const {
   std::vector<std::string> names;
   if (!is_private_cache(directory_.parent_path())) return names;

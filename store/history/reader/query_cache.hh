@@ -28,6 +28,9 @@ class QueryCache {
                                                       std::string_view variant,
                                                       std::uint64_t max_bytes = kMaxBytes);
 
+  /// Deletes the files of all histories below `root`.
+  static void clear(const std::filesystem::path& root);
+
   [[nodiscard]] std::vector<std::string> list() const;
   [[nodiscard]] std::string path(std::string_view name) const { return directory_ / name; }
   /// Atomically writes a file, at the expense of the least recently queried other histories.

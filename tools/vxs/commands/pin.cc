@@ -24,7 +24,7 @@ struct PinOptions {
 // Asks the daemon to execute a history command. Returns the exit code.
 int execute_in_daemon(Context& context, const Location& location,
                       const std::vector<std::string>& args) {
-  const auto result = run_history_command(location, args);
+  const auto result = run_history_command(context.out, location, args);
   return result ? kExitOk : report(context, result.error());
 }
 

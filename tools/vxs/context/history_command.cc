@@ -73,7 +73,8 @@ Result<void> check_history_reply(std::string_view reply) {
 
 }  // namespace
 
-Result<void> run_history_command(const Location& location, const std::vector<std::string>& args) {
+Result<void> run_history_command(Output& out, const Location& location,
+                                 const std::vector<std::string>& args) {
   VXS_TRY(query_history_daemon(location));
   const auto command_id = VXS_TRY(send_history_request(location, args));
   VXS_TRY(check_history_reply(command_id));
@@ -91,6 +92,7 @@ Result<void> run_history_command(const Location& location, const std::vector<std
                                kHistoryCommandTimeout.count())),
           "see 'vxs status' and the daemon's log");
     }
+    out.show_progress("waiting for the history writer");
     std::this_thread::sleep_for(kPollInterval);
   }
 }
@@ -106,18 +108,18 @@ Result<std::string> check_daemon_writes_history(const Location& location) {
                               repository.empty() ? "no history" : repository));
 }
 
-Result<void> run_epoch_command(const Location& location, const std::string& command,
+Result<void> run_epoch_command(Output& out, const Location& location, const std::string& command,
                                const std::set<store::EpochNumber>& epochs) {
   VXS_TRY(check_daemon_writes_history(location));
   std::vector<std::string> args{command};
   for (const store::EpochNumber number : epochs) {
     if (args.size() > kMaxEpochsPerCommand) {
-      VXS_TRY(run_history_command(location, args));
+      VXS_TRY(run_history_command(out, location, args));
       args.resize(1);
     }
     args.push_back(std::to_string(number));
   }
-  return run_history_command(location, args);
+  return run_history_command(out, location, args);
 }
 
 }  // namespace vxs::tools

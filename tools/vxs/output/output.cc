@@ -141,9 +141,11 @@ void Output::start_progress() {
 
 std::function<void(std::string_view)> Output::progress() {
   if (!progress_ || !progress_->is_enabled()) return {};
-  return [this](std::string_view activity) {
-    if (progress_) progress_->show(printable(activity));
-  };
+  return std::bind_front(&Output::show_progress, this);
+}
+
+void Output::show_progress(std::string_view activity) {
+  if (progress_) progress_->show(printable(activity));
 }
 
 void Output::write(std::string_view text) {

@@ -40,8 +40,9 @@ class Output {
   void start_pager();
   /// Enables the status line on standard error. Call this before start_pager().
   void start_progress();
-  /// Returns the function that updates the status line, which is valid as long as this object. It
-  /// is empty if there is no such line.
+  /// Updates the status line, if there is one. See Progress::show().
+  void show_progress(std::string_view activity);
+  /// Returns show_progress() as a function, which is empty if there is no status line.
   [[nodiscard]] std::function<void(std::string_view activity)> progress();
   /// See Progress::end().
   void end_progress() { progress_.reset(); }
