@@ -42,7 +42,8 @@ class AnnouncementTest(unittest.TestCase):
         """Returns the ID and time of each commit, newest first."""
         shutil.rmtree(self.host.history)
         import_recording(path, self.host.history)
-        commits = re.findall(r"(?ms)^@(\w{40})$.*?^Time: (\S+)$", self.host.git("log", "--first-parent", "--format=@%H%n%B"))
+        commits = re.findall(r"(?ms)^@(\w{40})$.*?^Time: (\S+)$",
+                             self.host.git("log", "--first-parent", "--format=@%H%n%B"))
         return [(commit, round(datetime.datetime.fromisoformat(text).timestamp() * SECOND)) for commit, text in commits]
 
     def announced(self, commit, time_us):

@@ -149,8 +149,9 @@ class OriginatorTest(HostTest):
         script = self.host.dir / name
         script.write_text(f"#!/bin/sh\n{sys.executable} -c \"$1\"\nexit\n")
         script.chmod(0o755)
-        subprocess.run([script, f"from wire_client import *; client = WireClient({str(self.host.supervisor.socket)!r}); "
-                                f"client.call(Type.WRITE, '/first', 1); {requests}"], check=True)
+        client = (f"from wire_client import *; client = WireClient({str(self.host.supervisor.socket)!r}); "
+                  f"client.call(Type.WRITE, '/first', 1); {requests}")
+        subprocess.run([script, client], check=True)
         return script
 
     def paths(self, *arguments):
@@ -185,7 +186,8 @@ class OriginatorTest(HostTest):
             message))
         names = script, script.name, "cron.service", "login=0", pwd.getpwuid(0).pw_name
         for name in names:
-            self.assertEqual(self.paths("-R", copy, "log", "--by", name), (["/third", "/second", "/first"], False), name)
+            self.assertEqual(self.paths("-R", copy, "log", "--by", name),
+                             (["/third", "/second", "/first"], False), name)
         (copy / "shallow").write_text(run("git", "--git-dir", copy, "rev-parse", "main~2").stdout)
         for name in names:
             self.assertEqual(self.paths("-R", copy, "log", "--by", name), ([], True), name)
