@@ -51,21 +51,21 @@ Result<Confirmation> initial_confirmation(Env& env, const Machine& machine) {
 Result<Confirmation> update_confirmation_files(const Machine& machine,
                                                const std::function<void(Confirmation&)>& change) {
   const Descriptor mutex = VXS_TRY(lock_local_files(machine, ".confirmation-lock"));
-  const auto env = make_posix_env();
-  const Confirmation stored = VXS_TRY(read_confirmation(*env, machine));
+  Env& env = *machine.env;
+  const Confirmation stored = VXS_TRY(read_confirmation(env, machine));
   Confirmation record = stored;
-  if (record.boot_id.empty()) record = VXS_TRY(initial_confirmation(*env, machine));
+  if (record.boot_id.empty()) record = VXS_TRY(initial_confirmation(env, machine));
   const std::uint64_t previous = record.cluster;
   change(record);
   if (record == stored) return record;
   if (record.cluster != previous || record.is_confirmed) {
     const auto written =
-        write_state_file(*env, machine.state_dir + "/cluster", fmt::format("{}\n", record.cluster));
+        write_state_file(env, machine.state_dir + "/cluster", fmt::format("{}\n", record.cluster));
     // A full disk must not stop the VMs, unless a reboot would bring another cluster back.
     if (previous != 0 && record.cluster != previous) VXS_TRY(written);
   }
   VXS_TRY(
-      write_state_file(*env, machine.run_dir + "/confirmation",
+      write_state_file(env, machine.run_dir + "/confirmation",
                        fmt::format("boot={} cluster={} since={} confirmed={:d}\n", record.boot_id,
                                    record.cluster, record.since, record.is_confirmed)));
   return record;
@@ -174,7 +174,7 @@ Result<void> check_no_machine_is_elsewhere(Etcd& etcd, const LockView& view,
 }  // namespace
 
 bool is_confirmed(const Machine& machine, std::uint64_t cluster) {
-  const auto record = read_confirmation(*make_posix_env(), machine);
+  const auto record = read_confirmation(*machine.env, machine);
   return record && record->is_confirmed && record->cluster == cluster;
 }
 

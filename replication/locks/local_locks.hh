@@ -9,6 +9,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <set>
 #include <string>
 #include <vector>
@@ -17,6 +18,7 @@
 #include "replication/locks/generation.hh"
 #include "replication/locks/release_list.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/env.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {
@@ -28,6 +30,7 @@ struct Machine {
   /// The firmware's system UUID, which reveals a cloned system disk. Empty if there is none.
   std::string hardware_id;
   std::string run_dir, state_dir;
+  std::shared_ptr<Env> env = make_posix_env();  ///< for the files in those directories
 };
 /// Returns the machine on which this process runs.
 [[nodiscard]] Result<Machine> this_machine(std::string host, std::string run_dir,
