@@ -2,6 +2,7 @@
 
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <sys/wait.h>
 
 #include <chrono>
 #include <csignal>
@@ -86,6 +87,7 @@ void SyntheticStream::start_daemon(const std::vector<std::string>& options) {
   command.argv = {StockHost::vxenstored_binary(), "--no-fork", "--pid-file", dir_.path() + "/pid",
                   "-U"};
   command.argv.insert(command.argv.end(), options.begin(), options.end());
+  command.argv.insert(command.argv.begin(), {"/bin/sh", "-c", R"(kill -STOP $$; exec "$@")", "-"});
   command.env = env_;
   command.env["XENSTORED_RUNDIR"] = dir_.path();
   command.unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"};
@@ -93,6 +95,10 @@ void SyntheticStream::start_daemon(const std::vector<std::string>& options) {
   support::preload_fakexen(machine_.dir(), command);
   command.is_group = true;
   process_.emplace(command);
+  // The daemon cannot bind a port again while this process still has the old descriptor.
+  events_.reset();
+  ASSERT_EQ(::waitpid(process_->pid(), nullptr, WUNTRACED), process_->pid());
+  process_->signal(SIGCONT);
 }
 
 void SyntheticStream::start(int event_fd, const FakeGuest& guest, std::uint32_t port,

@@ -44,6 +44,7 @@ class SyntheticStream : public testing::Test {
   // Writes the nodes that a toolstack creates for these guests. Each guest owns its domain path.
   void put_domain_paths(const std::vector<const support::FakeGuest*>& guests);
   // Finishes the stream and starts vxenstored with it, as the old daemon would in a live update.
+  // This hands `events_` over.
   void start_daemon(const std::vector<std::string>& options = {});
 
   // Writes a complete version 1 stream with one guest and starts vxenstored.

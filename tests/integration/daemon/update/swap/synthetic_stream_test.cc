@@ -53,7 +53,6 @@ TEST_F(SyntheticStream, H8_WrongEvtchnDescriptorIsLoggedAndPortsAreRebound) {
   dom3.send_some(request.substr(0, 10), true);
   dom3.page().set(GuestPage::kReqCons, 10);
   start(in.get(), dom3, bind(dom3), request.substr(0, 10));
-  events_.reset();
   dom3.send_bytes(request.substr(10));
   EXPECT_EQ(dom3.reply().req_id, 9U);
   EXPECT_EQ(dom3.call(support::kRead, zstrings({"half"})).payload, "whole");
@@ -65,7 +64,6 @@ TEST_F(SyntheticStream, H8_MissingEvtchnDescriptorIsLoggedAndPortsAreRebound) {
   machine_.create_domain(3);
   FakeGuest dom3(machine_.machine(), 3);
   start(-1, dom3, bind(dom3), "");
-  events_.reset();
   EXPECT_EQ(dom3.call(support::kWrite, zstrings({"a"}) + "1").error(), "");
   EXPECT_TRUE(wait_for_log("rebinding the event channels: descriptor -1 is not open"));
 }
@@ -115,7 +113,6 @@ TEST_F(SyntheticStream, Bug_H9_UnverifiableUniqueIdDoesNotReleaseDomain) {
   put(migration::Watch{.connection = ring, .path = "device", .token = "d"});
   put_domain_paths({&dom3});
   start_daemon();
-  events_.reset();
   WireClient dom0(socket_path());
   ASSERT_EQ(support::write(dom3, "data", "1"), "");
   for (const char* const daemon : {"daemon 1", "daemon 2", "daemon 3"}) {

@@ -83,7 +83,6 @@ class FromVersion2 : public SyntheticStream {
     put(migration::Domain{.domid = 3, .features = kStockFeatures, .quotas = kDom3Quotas});
     put(migration::Domain{.domid = 4, .features = 2, .quotas = kDom4Quotas});
     start_daemon();
-    events_.reset();
     EXPECT_EQ(read(*client_, "/"), "");
   }
 
@@ -166,7 +165,6 @@ TEST_F(From422, Bug_H10_DefaultQuotasDoNotOverrideConfiguration) {
   put_domain_paths({&dom3});
   put(migration::Domain{.domid = 3, .features = kStockFeatures, .quotas = dom3_quotas});
   start_daemon({"--entry-nb", "500"});
-  events_.reset();
   WireClient dom0(socket_path());
   EXPECT_EQ(quota(dom0, {"nodes"}), "500");
   EXPECT_EQ(quota(dom0, {"3", "nodes"}), "500");
