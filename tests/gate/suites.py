@@ -66,9 +66,9 @@ SUITES = [
           on_pool(["--resume", *POOL_STORAGE]), needs=("pool",), locks="hosts-12"),
     Suite("pool-failover", "platform", 15, BOTH, "In that pool, migrate and restart a VM through Pacemaker",
           on_pool(["--resume", *POOL_FAILOVER]), needs=("pool",), locks="hosts-12"),
-    Suite("load", "soak", 20, ALONE, "Run the default tests under CPU and disk load (runs: {})",
+    Suite("load", "soak", 20, ALONE, "Run the default tests under load, without stock daemons (runs: {})",
           """unset VXS_SEED
-             VXS_QUICK=1 tests/under_load $size "$build" -L '^(default|pool)$'""", 1),
+             VXS_QUICK=1 tests/under_load --without-stock $size "$build" -L '^(default|pool)$'""", 1),
     Suite("bookworm", "platform", 20, BOTH,
           "Run both README commands on a new Debian 12, with a container's privileges",
           "tests/system/packages/on_debian --new --ccache --as container bookworm"),
