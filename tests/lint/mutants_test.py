@@ -4,6 +4,7 @@
 import pathlib
 import unittest
 
+from areas import AREAS
 from operators import mutants, shuffled
 from results import Result, parse_verdicts, read_results, summary
 
@@ -52,6 +53,16 @@ class Operators(unittest.TestCase):
         self.assertEqual(len(set(before)), 6)
         self.assertEqual([identifier for identifier in after if identifier in before], before)
         self.assertNotEqual([mutant.id for mutant in shuffled(mutants_of(*lines), "2")], before)
+
+
+class Areas(unittest.TestCase):
+    def test_each_path_exists_and_each_file_has_a_test(self):
+        root = DIRECTORY.parents[1]
+        for area in AREAS.values():
+            self.assertEqual([path for path in area.targets if not (root / path).exists()], [])
+            scopes = [*area.programs.values(), *area.scripts.values()]
+            for file in area.files(root):
+                self.assertTrue(any(map(str(file.relative_to(root)).startswith, scopes)), file)
 
 
 class Results(unittest.TestCase):

@@ -1,4 +1,5 @@
-# The compiler options of tests/mutants/run, which passes this file as CMAKE_PROJECT_INCLUDE.
+# The compiler options of tests/mutants/run, which passes this file as CMAKE_PROJECT_INCLUDE,
+# and the targets to mutate as VXS_MUTATED.
 
 set(VXS_MUTANTS ON)  # for vxs_optimise()
 
@@ -6,7 +7,8 @@ function(vxs_set_mutant_options)
   # With semantic interposition, the compiler does not inline a function that is defined in a .cc
   # file into its callers. An object file that is linked first can therefore replace that file's
   # part of a unity build.
-  set_property(TARGET vxs_protocol vxs_server vxs_transactions vxs_transport vxs_tree
+  list(REMOVE_DUPLICATES VXS_MUTATED)
+  set_property(TARGET ${VXS_MUTATED}
     APPEND PROPERTY COMPILE_OPTIONS -O1 -fPIC -fsemantic-interposition)
 
   # The tests spend most of their remaining time in these libraries.

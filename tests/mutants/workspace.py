@@ -17,28 +17,8 @@ import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-# The directories to mutate, and their libraries. options.cmake lists the libraries too.
-LIBRARIES = {"protocol": "vxs_protocol", "store/tree": "vxs_tree", "transactions": "vxs_transactions",
-             "daemon/server": "vxs_server", "daemon/session": "vxs_server", "daemon/transport": "vxs_transport"}
-# Patterns for the fast test programs, as DIRECTORY/NAME below tests/, and the mutants that they run on.
-PROGRAMS = {
-    "unit/protocol/*": "protocol",
-    **{f"fuzz/fuzz_replay_{name}": "protocol" for name in "control_arguments escape path permissions wire".split()},
-    "unit/store/tree/*": "store/tree",
-    "*/tree_integration_test": "store/tree",
-    "*/transactions/*": ("protocol", "store/tree", "transactions"),
-    "fuzz/fuzz_replay_branch_log": "transactions",
-    "unit/daemon/session/*": "daemon/session",
-    "crash/session/*": "daemon/session",
-    "integration/daemon/transport/*": ("daemon/server/connection", "daemon/session", "daemon/transport"),
-    "unit/daemon/server/*": ("protocol", "store/tree", "transactions", "daemon/server", "daemon/session"),
-    "unit/daemon/transport/*": "",
-    "fuzz/fuzz_replay_core": "",
-    "*/conformance_test": "",
-}
-# The suites of those programs that take too long for what they detect.
-SLOW = re.compile(r"conformance_test\.(Large.*|Wireshark)")
-DAEMON = "daemon/vxenstored"
+PRODUCTS = ("daemon/vxenstored", "daemon/vxenstored-history", "tools/vxs", "replication/vxenstored-replicate")
+SCRIPT_TARGETS = ("simulated_host", "vxs")
 MEMORY_LIMIT = 2 << 30
 ENVIRONMENT = {"VXS_QUICK": "1", "GTEST_BREAK_ON_FAILURE": "1", "RC_PARAMS": "seed=1 noshrink=1"}
 # No process or file in /dev/shm outlives a test. The shell reaps orphans.
@@ -58,15 +38,17 @@ def cpu_seconds():
 @dataclasses.dataclass(frozen=True)
 class Test:
     name: str
-    command: tuple  # the program is relative to a build directory
+    command: tuple  # a GoogleTest program is relative to a build directory
     environment: dict
     scope: tuple  # the prefixes of the files whose mutants it runs on
-    uses_daemon: bool
+    products: tuple  # those of PRODUCTS that it starts
     cpu: float = 150  # the seconds that it takes without a mutant
     elapsed: float = 300
 
     def failed_part(self, output):
         """Returns a test of only the case or the input at which the output ends."""
+        if Path(self.command[0]).is_absolute():
+            return self
         if cases := re.findall(r"^\[ RUN      \] (\S+)", output, re.MULTILINE):
             return dataclasses.replace(self, command=(self.command[0], f"--gtest_filter={cases[-1]}"))
         if self.name.startswith("fuzz_replay_"):
@@ -82,7 +64,8 @@ class Workspace:
     `programs` replaces the fast test programs, and the expression `only` selects among the tests.
     """
 
-    def __init__(self, directory, jobs, programs, only):
+    def __init__(self, directory, jobs, area, programs, only):
+        self.area = area
         self.directory, self.source, self.objects = directory, directory / "source", directory / "objects"
         directory.mkdir(parents=True, exist_ok=True)
         self._lock = (directory / "lock").open("w")
@@ -94,11 +77,16 @@ class Workspace:
         runpy.run_path(str(ROOT / "tests/fuzz/plant"))["copy_sources"](self.source, [])
         self.call("cmake", "-S", self.source, "-B", self.objects, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=Debug",
                   "--toolchain", self.source / "tools/cmake/clang.cmake", "-DCMAKE_C_FLAGS_DEBUG=",
-                  "-DCMAKE_CXX_FLAGS_DEBUG=", f"-DCMAKE_PROJECT_INCLUDE={self.source}/tests/mutants/options.cmake")
+                  "-DCMAKE_CXX_FLAGS_DEBUG=", f"-DCMAKE_PROJECT_INCLUDE={self.source}/tests/mutants/options.cmake",
+                  f"-DVXS_MUTATED={';'.join(area.targets.values())}")
         scopes = dict.fromkeys(programs, "") or self._fast_programs()
-        self.ninja(f"-j{jobs}", *scopes, *LIBRARIES.values())
-        self.tests = self._measure(test for test in self._list_tests(scopes)
-                                   if re.search(only, test.name) and (programs or not SLOW.fullmatch(test.name)))
+        scripts, labels = ({}, None) if programs else (area.scripts, area.labels)
+        if "pool_basics_test" in scopes and not shutil.which("etcd"):
+            raise Failure("cannot find etcd, without which the tests of the pool would be skipped")
+        self.ninja(f"-j{jobs}", *scopes, *area.targets.values(), *(SCRIPT_TARGETS if scripts else ()))
+        self.tests = self._measure(test for test in self._list_tests(scopes, scripts, labels)
+                                   if re.search(only, test.name)
+                                   and (programs or not re.fullmatch(area.slow, test.name)))
 
     def call(self, *command, cwd=None):
         process = subprocess.run(command, cwd=cwd, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
@@ -119,21 +107,41 @@ class Workspace:
                     for directory, name in re.findall(r"^tests/(\S+)/CMakeFiles/(\w+)\.dir/", targets, re.MULTILINE)
                     if f"\ntests/bin/{name}:" in targets}
         scopes = {}
-        for pattern, scope in PROGRAMS.items():
+        for pattern, scope in self.area.programs.items():
             if not (matches := fnmatch.filter(programs, pattern)):
                 raise Failure(f"cannot find a test program that matches '{pattern}'")
             scopes |= {programs[match]: scope for match in matches}
         return scopes
 
-    def _list_tests(self, scopes):
-        for test in json.loads(self.call("ctest", "--show-only=json-v1", cwd=self.objects))["tests"]:
+    def _products(self, *targets):
+        commands = [command for target in targets for command in self.commands(target)]
+        return tuple(path for path in PRODUCTS if any(f" -o {path} " in command for command in commands))
+
+    def _list_tests(self, scopes, scripts, labels):
+        tests = json.loads(self.call("ctest", "--show-only=json-v1", cwd=self.objects))["tests"]
+        if unknown := scripts.keys() - {test["name"] for test in tests}:
+            raise Failure(f"cannot find the test {min(unknown)}")
+        for test in tests:
             program, *arguments = test.get("command", [""])
-            name = Path(program).name
+            name, properties = Path(program).name, {item["name"]: item["value"] for item in test["properties"]}
+            if labels and not labels & set(properties.get("LABELS", [])):
+                continue
+            variables = dict(variable.split("=", 1) for variable in properties.get("ENVIRONMENT", []))
             if name in scopes:
-                variables = next(item["value"] for item in test["properties"] if item["name"] == "ENVIRONMENT")
-                yield Test(test["name"], (f"tests/bin/{name}", *arguments),
-                           dict(variable.split("=", 1) for variable in variables), scopes[name],
-                           uses_daemon=any(f" -o {DAEMON} " in command for command in self.commands(name)))
+                yield Test(test["name"], (f"tests/bin/{name}", *arguments), variables, scopes[name],
+                           self._products(name))
+            elif test["name"] in scripts:
+                yield Test(test["name"], (program, *arguments), variables, scripts[test["name"]],
+                           self._products(*SCRIPT_TARGETS))
+
+    def programs_with(self, target, test):
+        """Returns the programs of the test that need a mutant of `target`. A client gets none."""
+        def has_target(program):
+            command = self.commands(program)[-1]
+            return f"/lib{target}.a" in command or f"/{target}.dir/" in command
+
+        own = [] if Path(test.command[0]).is_absolute() else [test.command[0]]
+        return list(filter(has_target, test.products)) or list(filter(has_target, own))
 
     def _measure(self, tests):
         """Runs each test without a mutant, unless it has already passed with the same files."""
@@ -141,7 +149,7 @@ class Workspace:
         passed = json.loads(path.read_text()) if path.exists() else {}
         measured = []
         for test in tests:
-            files = [self.objects / name for name in (*test.command, *[DAEMON] * test.uses_daemon)]
+            files = [self.objects / name for name in (*test.command, *test.products)]
             stamp = [file.stat().st_mtime_ns for file in files if os.path.exists(file)]
             if passed.get(test.name, [None])[0] != stamp:
                 cpu, start = cpu_seconds(), time.monotonic()
@@ -179,7 +187,7 @@ class Workspace:
         header, precompiled = self.directory / f"{library}.hh", self.directory / f"{library}.pch"
         unit = Path(self.objects, words[-1])
         sources = [Path(name).read_text() for name in re.findall(r'#include "(.*)"', unit.read_text())]
-        includes = dict.fromkeys(re.findall(r"^#include .*\n", "".join(sources), re.MULTILINE))
+        includes = dict.fromkeys(re.findall(r'^#include (?!.*\.inc").*\n', "".join(sources), re.MULTILINE))
         built = (self.objects / words[words.index("-o") + 1]).stat().st_mtime
         if not precompiled.exists() or precompiled.stat().st_mtime < built:
             header.write_text("".join(includes))
@@ -196,20 +204,29 @@ class Variant:
         shutil.rmtree(self.build, ignore_errors=True)
         workspace.call("cp", "-al", workspace.objects, self.build)
         (self.build / "test.log").unlink(missing_ok=True)
+        self._target = None
 
     def compile(self, file, text):
         """Returns the object code, or None if the text has an error."""
+        self._target = self.workspace.area.target(file)
         if (file, text) not in self._objects:
-            library = next(library for directory, library in LIBRARIES.items() if file.startswith(directory))
             (self.build / "replaced.cc").write_text(text)
-            process = subprocess.run([*self.workspace.compiler(library), "-c", "replaced.cc", "-o", "-"],
+            process = subprocess.run([*self.workspace.compiler(self._target), "-c", "replaced.cc", "-o", "-"],
                                      cwd=self.build, capture_output=True)
             if process.returncode and not re.search(rb":\d+:\d+: error: ", process.stderr):
                 raise Failure(f"cannot compile {file}:\n{process.stderr.decode()}")
             self._objects[file, text] = None if process.returncode else process.stdout
-        self._linked.clear()
+        self._remove_mutant()
         (self.build / "replaced.o").write_bytes(self._objects[file, text] or b"")
         return self._objects[file, text]
+
+    def _remove_mutant(self):
+        """The next mutant may be in other programs, which must not start those of this one."""
+        while self._linked:
+            program = self._linked.pop()
+            (self.build / program).unlink()
+            os.link(self.workspace.objects / program, self.build / program)
+        shutil.rmtree(self.build / "tests/aged-store", ignore_errors=True)
 
     def _link(self, program):
         words = shlex.split(self.workspace.commands(program)[-1].split(" && ")[1])
@@ -221,8 +238,10 @@ class Variant:
 
     def run(self, test):
         """Returns how the test failed, or ""."""
-        program = DAEMON if test.uses_daemon else test.command[0]
-        if program not in self._linked:
+        programs = self.workspace.programs_with(self._target, test)
+        if not programs:
+            return ""
+        for program in set(programs) - self._linked:
             self._link(program)
         return self.workspace.run(test, self.build)
 
