@@ -20,7 +20,8 @@ function(vxs_test_labels variable test tier)
     # The maintenance of the history, and its copies.
     "follow_(crashes|faults|following|random)"
     "history_integration_test.(History(DamageTest|Faults|OverQuotaTest|SizeTest)|PackCompactionTest)"
-    history_followers history_limits_test history_power_cut_test
+    history_followers history_limits_test
+    "history_power_cut_test.(Losses/HistoryPowerCut|HistoryExpirySoak)"
     # The details of vxs, and the sweeps over all recordings.
     "recordings(_boundary|_durations|_excerpts|_hints|_report)?"
     archive_periods backup git_as_owner ingest_integration_test json_schema missing_history promtool_checks races_recording

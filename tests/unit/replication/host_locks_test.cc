@@ -14,6 +14,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/long_run.hh"
 #include "tests/support/replication/fake_etcd.hh"
+#include "tests/support/store/fault_sweep.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::replication::host_locks_test {
@@ -938,6 +939,136 @@ TEST_F(PoolLock, BothEndsOfAMigrationAttachDisksAndReboot) {
   EXPECT_TRUE(b.detach(1, 1h));
   EXPECT_EQ(b.attach(misnamed(web1(2), "third")), "");
   EXPECT_THAT(a.attach(misnamed(web1(3), "fourth")), HasSubstr("same UUID"));
+}
+
+// Host a has a simulated disk, and a saved VM that no fault may affect.
+struct FaultyPool {
+  explicit FaultyPool(const store::test::FaultPoint& point)
+      : fault(point),
+        disk(std::make_shared<store::test::FaultEnv>(
+            store::test::FaultEnv::mirroring(*posix, a.dir.path(), fault.nth))) {
+    EXPECT_TRUE(disk->make_directories(a.machine.state_dir));
+    disk->note_directory_sync(a.dir.path());
+    a.machine.env = disk;
+    a.reboot();
+  }
+  void start() {
+    for (const Node* node : {&a, &b}) EXPECT_EQ(node->sync(), "");
+    EXPECT_EQ(a.attach(web1(9, "bystander")), "");
+    EXPECT_TRUE(a.save(9));
+  }
+  // Runs `operation`, after which host a reboots. If it has power, it first gets one sync.
+  bool interrupt(const std::function<void()>& operation) {
+    const bool was_triggered = fault.interrupt(*disk, operation);
+    a.link.is_cut = false;
+    if (!fault.is_power_cut()) {
+      a.sync();
+      disk->power_cut(/*keep_some=*/false);
+    }
+    a.reboot();
+    is_durable = !was_triggered || !fault.is_power_cut();
+    return was_triggered;
+  }
+  void expect_saved(const Attachment& vm) const {
+    EXPECT_THAT(b.attach(vm), HasSubstr("which is saved on a"));
+    EXPECT_EQ(a.attach(with(&Attachment::is_restore, vm)), "");
+  }
+  void expect_working() const {
+    a.settle();
+    for (const Node* node : {&a, &b, &a}) EXPECT_EQ(node->sync(), "");
+    expect_saved(web1(9, "bystander"));
+  }
+
+  const store::test::FaultPoint fault;
+  FakeEtcd etcd;
+  Node a{etcd, "a"}, b{etcd, "b"};
+  std::unique_ptr<Env> posix = make_posix_env();
+  std::shared_ptr<store::test::FaultEnv> disk;
+  bool is_durable = false;  // whether the host had the chance to write the operation's result
+};
+
+TEST(LockFileFaults, FirstContactWithThePool) {
+  store::test::for_each_fault(
+      [](const auto& fault) {
+        FaultyPool pool(fault);
+        const bool was_triggered = pool.interrupt([&] { pool.a.sync(); });
+        pool.a.settle();
+        pool.start();
+        pool.expect_working();
+        return was_triggered;
+      },
+      support::quick_or_full(4U, 1U));
+}
+
+TEST(LockFileFaults, SaveOfAVm) {
+  for (const bool is_cut : {false, true}) {
+    store::test::for_each_fault([is_cut](const auto& fault) {
+      FaultyPool pool(fault);
+      pool.start();
+      EXPECT_EQ(pool.a.attach(), "");
+      pool.a.link.is_cut = is_cut;
+      bool is_in_etcd = false;
+      const bool was_triggered = pool.interrupt([&] { is_in_etcd = pool.a.save(); });
+      pool.expect_working();
+      if (is_in_etcd || pool.is_durable) pool.expect_saved(web1());
+      return was_triggered;
+    });
+  }
+}
+
+TEST(LockFileFaults, ImageIsRestoredOnlyOnce) {
+  store::test::for_each_fault([](const auto& fault) {
+    FaultyPool pool(fault);
+    pool.start();
+    EXPECT_EQ(pool.a.attach(), "");
+    EXPECT_TRUE(pool.a.save());
+    bool has_run = false;
+    const bool was_triggered = pool.interrupt([&] { has_run = pool.a.attach(kRestore).empty(); });
+    pool.expect_working();
+    EXPECT_TRUE(has_run || was_triggered);
+    EXPECT_THAT(pool.a.attach(kRestore), HasSubstr(has_run ? "may have changed" : ""));
+    return was_triggered;
+  });
+}
+
+TEST(LockFileFaults, ReleasedImageStaysInvalidAfterARestoreOfEtcd) {
+  store::test::for_each_fault([](const auto& fault) {
+    FaultyPool pool(fault);
+    pool.start();
+    EXPECT_EQ(pool.a.attach(), "");
+    EXPECT_TRUE(pool.a.save());
+    const FakeEtcd backup = pool.etcd;
+    EXPECT_EQ(pool.b.release({.host = "a", .disk = "web1"}), "");
+    const bool was_triggered = pool.interrupt([&] { pool.a.sync(); });
+    pool.etcd.restore(backup, true);
+    EXPECT_TRUE(adopt_restored_cluster(pool.etcd, pool.b.machine));
+    EXPECT_TRUE(join_cluster(pool.a.machine, pool.etcd.membership()->cluster));
+    for (const Node* node : {&pool.b, &pool.a, &pool.b}) node->sync();
+    pool.expect_working();
+    EXPECT_THAT(pool.a.attach(kRestore), HasSubstr("may have changed"));
+    return was_triggered;
+  });
+}
+
+TEST(LockFileFaults, HostThatHasJoinedARestoredClusterNeverReturnsToTheOldOne) {
+  store::test::for_each_fault([](const auto& fault) {
+    FaultyPool pool(fault);
+    pool.start();
+    FakeEtcd old = pool.etcd;
+    const std::uint64_t old_cluster = old.membership()->cluster;
+    pool.etcd.restore(old, true);
+    const std::uint64_t cluster = pool.etcd.membership()->cluster;
+    EXPECT_TRUE(adopt_restored_cluster(pool.etcd, pool.b.machine));
+    bool has_joined = false;
+    const bool was_triggered =
+        pool.interrupt([&] { has_joined = join_cluster(pool.a.machine, cluster).has_value(); });
+    EXPECT_TRUE(has_joined || was_triggered);
+    EXPECT_FALSE(has_joined && check_confirmed(old, pool.a.machine, old_cluster));
+    EXPECT_TRUE(has_joined || join_cluster(pool.a.machine, cluster));
+    for (const Node* node : {&pool.b, &pool.a, &pool.b}) node->sync();
+    pool.expect_working();
+    return was_triggered;
+  });
 }
 
 TEST(ReleaseList, KeepsOnlyTheLatestReleases) {

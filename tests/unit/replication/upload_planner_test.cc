@@ -11,7 +11,7 @@
 #include "replication/ha/journal/journal_restorer.hh"
 #include "tests/support/replication/fake_etcd.hh"
 #include "tests/support/replication/journal_builder.hh"
-#include "tests/support/store/fault_env.hh"
+#include "tests/support/store/fault_sweep.hh"
 
 namespace vxs::test {
 namespace {
@@ -87,6 +87,28 @@ TEST_F(UploadPlannerTest, RestoredFilesMatchOriginals) {
   EXPECT_EQ(restored_segment(1), content("/d/" + store::segment_name(1)));
   EXPECT_EQ(content("/r/" + store::checkpoint_name(50)),
             content("/d/" + store::checkpoint_name(50)));
+}
+
+TEST_F(UploadPlannerTest, InterruptedRestoreFailsAndCanBeRepeated) {
+  journal_.begin_segment(1, 11);
+  journal_.append(1, "x");
+  journal_.checkpoint(1, 5, std::string(200'000, 'c'));
+  upload_all();
+  store::test::for_each_fault([this](const store::test::FaultPoint& fault) {
+    if (fault.is_power_cut()) return false;  // The journal is on a tmpfs.
+    env_.put_file("/r/" + store::segment_name(2), "from an earlier restore");
+    Result<bool> result = false;
+    const bool was_triggered = fault.interrupt(env_, [&] {
+      JournalRestorer restorer(env_, "/r", kPrefix);
+      while (result && !*result) result = restorer.add_page(*etcd_.read(restorer.next()));
+    });
+    EXPECT_NE(result.has_value(), was_triggered);
+    EXPECT_EQ(restore_journal().seq, 1U);
+    EXPECT_EQ(restored_segment(2), "none");
+    for (const std::string& name : {store::segment_name(1), store::checkpoint_name(1)})
+      EXPECT_EQ(content("/r/" + name), content("/d/" + name));
+    return was_triggered;
+  });
 }
 
 TEST_F(UploadPlannerTest, SkipsPreallocatedSegment) {

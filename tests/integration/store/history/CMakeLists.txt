@@ -39,4 +39,4 @@ vxs_test(history_integration_test
 vxs_test(history_power_cut_test
   SOURCES
     history_power_cut_test.cc
-  LINK vxs_test_env vxs_test_history)
+  LINK vxs_copy_worker vxs_test_env vxs_test_history)
