@@ -4,7 +4,9 @@ import dataclasses
 import os
 import signal
 
+from commit_forms import produce_every_form
 from programs import BUILD, ENVIRONMENT, SOURCE, run, run_vxs
+from promises import Promises
 from simulated_host import DAY, DISK_SIZE, HOUR, MIB, MINUTE, SECOND, SimulatedHost
 from wire_client import Type
 
@@ -58,6 +60,7 @@ class Life:
         self.steps, self.nodes, self.vms = [], {}, {}
         self.is_recording = True
         self.flooders = set()  # the guests that may be over their history quota
+        self.promises = Promises(host, private=["/life", "/leak", "value-", "web0 ", "web0\n"])
         self.archive = host.dir / "archive.git"
         host.configure(keep_free="100MiB", max_size="96MiB", max_age="30d", guest_burst="256KiB",
                        redact=[f"{SECRETS}/*"])
@@ -207,6 +210,14 @@ class Life:
         yield
 
     @event
+    def every_form_of_commit(self):
+        guest = self.start_vm()
+        self.flooders.add(guest.domid)
+        produce_every_form(self.host, guest)
+        self.work(4)
+        yield
+
+    @event
     def brief_full_disk(self):
         self.suspend()
         self.work()
@@ -265,8 +276,9 @@ class Life:
     def redaction(self):
         self.idle(8 * DAY)
         self.work()
-        self.host.write(f"/leak{len(self.steps)}", "secret")
-        self.host.vxs("redact", "--yes", f"/leak{len(self.steps)}")
+        path = f"/leak{len(self.steps)}"
+        self.host.write(path, "SECRET")
+        self.promises.redact(path, path, "SECRET")
         self.work()
         yield
 

@@ -199,10 +199,10 @@ class SimulatedHost(contextlib.AbstractContextManager):
     def write(self, path, value):
         self.client.call(Type.WRITE, path, value)
 
-    def start_vm(self, name, connects=True, vm_uuid=None):
-        """Starts a VM with one network device. It can write below `data`."""
-        self.last_domid += 1
-        guest = Guest(self.run_dir / "machine", self.last_domid)
+    def start_vm(self, name, connects=True, vm_uuid=None, domid=None):
+        """Starts a VM with one network device. It can write below `data`. `domid` is one to reuse."""
+        self.last_domid += not domid
+        guest = Guest(self.run_dir / "machine", domid or self.last_domid)
         self.guests.append(guest)
         domid, home = guest.domid, guest.home
         front, back = f"{home}/device/vif/0", f"/local/domain/0/backend/vif/{domid}/0"

@@ -17,7 +17,7 @@ from sources import Source
 SEED = int(os.environ.get("VXS_SEED", 1))
 QUESTIONS = int(os.environ.get("VXS_SIZE", quick_or_full(650, 2600)))
 MAX_QUESTIONS_PER_LIFE = 5000
-ROUNDS = 13  # the number of times that all events yield
+ROUNDS = 14  # the number of times that all events yield
 
 
 def examine(life, questions, count):
@@ -45,6 +45,9 @@ def live(seed, count):
             questions.recent = len(life.steps) - 1
             for _ in event(life):
                 examine(life, questions, -(-count // ROUNDS))
+        life.promises.probe()
+        host.sync()
+        life.promises.check()
         return questions.counts
 
 

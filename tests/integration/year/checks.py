@@ -1,12 +1,13 @@
 """Compares the answers of vxs and of stock Git with the record."""
 
+import collections
 import contextlib
 import datetime
 import json
-import os
 import re
 
-from simulated_host import run
+from programs import json_lines, run
+from promises import consistently, history_files
 
 VALUE = r"change-\d+"
 NAMES_GAP = re.compile(r"gap|expired|missing|deleted|set aside")
@@ -34,30 +35,21 @@ class Checks:
         self.follower = host.dir / "follower.git"
 
     def consistently(self, *checks):
-        """Audits the history and runs the checks, again if the daemon changed the files meanwhile."""
-        while True:
-            files = self._files()
-            try:
-                commits = find_changes(self.host.history)
-                self.record.audit(commits)
-                for check in checks:
-                    check()
-                return
-            except AssertionError:
-                if files == self._files():
-                    raise
-
-    def _files(self):
-        files = {}
-        for directory, _, names in os.walk(self.host.history):
-            for name in names:
-                with contextlib.suppress(FileNotFoundError):
-                    status = os.stat(f"{directory}/{name}")
-                    files[directory, name] = status.st_ino, status.st_size
-        return files
+        """Audits the history and runs the checks."""
+        consistently(self.host, lambda: self.record.audit(find_changes(self.host.history)), *checks)
 
     def size(self):
-        return sum(size for _, size in self._files().values())
+        return sum(size for _, size in history_files(self.host).values())
+
+    def epoch_indexes(self, commit):
+        """Returns the pack indexes of the commit's epoch. The next epoch may start with a copy of it."""
+        epochs = collections.defaultdict(dict)
+        for index in self.host.history.glob("objects/pack/*.idx"):
+            with contextlib.suppress(FileNotFoundError):
+                epochs[int(index.name.split("-")[1])][index] = index.read_bytes()
+        numbers = [number for number, indexes in epochs.items() if bytes.fromhex(commit) in b"".join(indexes.values())]
+        assert numbers, f"no pack has {commit}"
+        return epochs[min(numbers)]
 
     def problems(self):
         status = json.loads(self.host.vxs("status", "--json", check=False).stdout)
@@ -138,9 +130,33 @@ class Checks:
                 assert not any(start < sent and answered < end for start, end in periods), f"{text} lists {change}"
 
     def pins(self):
+        """Exactly the recorded pins exist, and each keeps its whole epoch."""
+        listed = {each["name"]: each["commit"] for each in json_lines(self.host.vxs("--json", "pin", "list"))}
+        listed.pop("aged", None)  # from aged_store.py
+        assert listed == {name: pin.commit for name, pin in self.record.pins.items()}, f"the pins are {listed}"
         for name, change in self.record.pins.items():
-            if not change.deletable:
-                self._read(change, name, change.value, False, False)
+            self._read(change, name, change.value, False, False)
+            index = b"".join(self.epoch_indexes(change.commit).values())
+            epoch = self.record.pinned_epochs[name]
+            epoch.update(each for each in self.record.changes if each.commit and bytes.fromhex(each.commit) in index)
+            assert all(each.commit for each in epoch), f"{name} has not kept its whole epoch"
+
+    def failed_transactions(self):
+        """A failed transaction is kept for as long as the changes before and after it."""
+        log = self.host.git("log", "--all", "--grep=attempt-", "--format=%B")
+        for index in self.record.attempts:
+            if all(each.commit for each in self.record.changes[index - 1:index + 1]):
+                assert f"attempt-{index}\n" in log, f"the failed transaction before change-{index} is lost"
+
+    def domains(self):
+        """Each VM keeps its own verdict, whichever VM had its domid before or after it."""
+        for first, last, verdicts in self.record.domains:
+            changes = self.record.changes
+            if all(each.commit for each in changes[changes.index(first):changes.index(last) + 1]):
+                for name, verdict in verdicts.items():
+                    result = self.host.vxs("--json", "why", name, "--at", f"#{last.seq}", check=False)
+                    found = [(each["vm"], each["verdict"]) for each in json_lines(result) if "verdict" in each]
+                    assert found == [(name, verdict)], f"expected {verdict}: {result}"
 
     def git_follows(self):
         """Updates a mirror as docs/reference/git-format.md describes."""

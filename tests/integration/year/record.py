@@ -27,6 +27,7 @@ class Change:
     unrecorded: str | None  # why the change may never reach the history
     deletable: set = dataclasses.field(default_factory=set)  # why the rule no longer protects it
     commit: str | None = None  # as of the latest audit
+    first_commit: str | None = None
     delayed_until: int = 0  # the end of the outage during which it waited in the journal
 
     @property
@@ -38,6 +39,9 @@ class Record:
     def __init__(self):
         self.changes = []
         self.pins = {}  # name: Change
+        self.pinned_epochs = {}  # name: the set of changes that were seen in the pin's epoch
+        self.attempts = []  # the index of the change that follows each failed transaction
+        self.domains = []  # the changes before and after the VMs of one domid, and {name: verdict}
         self.bytes = 0  # an upper estimate of the space for all bulk writes so far
         self.max_age = self.max_size = 0
 
@@ -66,9 +70,14 @@ class Record:
             change.commit = commits.get(change.value)
             if change.commit:
                 change.unrecorded = None
+                change.first_commit = change.first_commit or change.commit
+                assert change.commit == change.first_commit, f"the commit ID has changed: {change}"
 
     def protected(self):
         return [each for each in self.changes if each.commit and not each.deletable]
+
+    def within_limits(self):
+        return [each for each in self.changes if each.commit and not each.deletable & {"max_age", "max_size"}]
 
     def overdue(self, now):
         """Returns the changes that max-age should have deleted."""

@@ -10,10 +10,13 @@ import os
 import random
 import re
 import signal
+import uuid
 
 import aged_store
 from checks import Checks, timestamp
+from commit_forms import documented_forms, produce_every_form
 from long_run import quick_or_full
+from promises import Promises
 from record import Change, Record
 from simulated_host import BUILD, DAY, DISK_SIZE, HOUR, MIB, MINUTE, SimulatedHost
 from wire_client import Type
@@ -34,6 +37,8 @@ class Year:
     def __init__(self, host, seed):
         self.host, self.record = host, Record()
         self.checks = Checks(host, self.record)
+        self.promises = Promises(host, private=["/year", " year\0", "year_test", "change-", "attempt-", "leak-",
+                                                "chatty", "victim"])
         # Choices that depend on the daemon's timing have their own generator, so that a seed always
         # gives the same events.
         self.random, self.sampler = random.Random(seed), random.Random(seed)
@@ -41,7 +46,8 @@ class Year:
         self.clock_error = 0
         self.outage = None  # why the history is not being written
         self.checked = 0  # the number of changes at the previous checkpoint
-        host.configure(keep_free=f"{KEEP_FREE // MIB}MiB")
+        host.configure(keep_free=f"{KEEP_FREE // MIB}MiB", redact=["/year/vault/*"])
+        self.promises.redacted_paths.append("/year/vault/key")
         self.set_limits(days=0, mib=96)
 
     # Steps
@@ -59,6 +65,14 @@ class Year:
         self.values[path] = value
         self.record.changes.append(change)
         return change
+
+    def fail_transaction(self):
+        """REQUIRES: a change precedes it, and another one follows."""
+        call, index = self.host.client.call, len(self.record.changes)
+        transaction = int(call(Type.TRANSACTION_START))
+        call(Type.WRITE, "/year/node", f"attempt-{index}", transaction=transaction)
+        call(Type.TRANSACTION_END, "F", transaction=transaction)
+        self.record.attempts.append(index)
 
     def write_noise(self, client, path, size):
         """Uses enough nodes that a squashed commit keeps every value."""
@@ -123,23 +137,28 @@ class Year:
     def need_max_age(self):
         self.set_limits(self.record.max_age // DAY or self.random.choice([30, 120, 300]), self.record.max_size // MIB)
 
-    def leak_secret(self):
+    def leak_secret(self, path=None, pattern=None):
         """Writes a short-lived secret, and returns a function that redacts it."""
         name = f"leak-{self.change().seq}"
-        self.host.write(f"/year/{name}", f"value-of-{name}")
-        self.host.client.call(Type.RM, f"/year/{name}")
+        path, value = path or f"/year/{name}", f"value-of-{name}."
+        self.host.write(path, value)
+        self.host.client.call(Type.RM, path)
         time = self.change().time
-
-        def check():
-            assert f"value-of-{name}" not in self.host.git("log", "--all", "--format=%B"), "the secret remains"
 
         def redact():
             self.audit()
             protected = self.record.protected()
             self.record.allow_loss(time, "redaction")
-            preview = self.host.vxs("redact", "--yes", f"/year/{name}").stdout
-            self.audit(check, lambda: self.checks.preview(preview, protected))
+            preview = self.promises.redact(pattern or path, path, value)
+            self.forget_pins("".join(re.findall(r"These pins will be lost: (.*)", preview)).split(", "))
+            self.audit(self.promises.redacted_values_never_return, lambda: self.checks.preview(preview, protected))
         return redact
+
+    def forget_pins(self, names):
+        """A pin on the last commit of a deleted epoch survives in the next one."""
+        for name in self.record.pins.keys() & set(names):
+            self.host.vxs("pin", "rm", name, check=False)
+            del self.record.pins[name]
 
     @contextlib.contextmanager
     def full_disk(self):
@@ -187,7 +206,7 @@ class Year:
     @event
     def busy_month(self):
         for _ in range(quick_or_full(6, 20)):
-            self.change(self.host.start_vm(f"vm{self.host.last_domid + 1}"))
+            self.change(self.host.start_vm(f"PRIVATE-vm{self.host.last_domid + 1}"))
             self.change(self.random.choice(self.host.guests))
             if len(self.host.guests) > 3:
                 self.host.destroy_vm(self.random.choice(self.host.guests))
@@ -228,6 +247,78 @@ class Year:
             assert result.returncode == 1 and "vif0" in result.stdout, f"wrong diagnosis: {result}"
         self.audit(check)
         self.host.destroy_vm(victim)
+
+    @event
+    def every_form_of_commit(self):
+        size, vm_uuid = self.checks.size(), str(uuid.UUID(int=self.random.getrandbits(128)))
+        guest = self.host.start_vm("PRIVATE-vm", vm_uuid=vm_uuid)
+        self.promises.private.add(vm_uuid)
+        produce_every_form(self.host, guest)
+        self.work(2, 4 * MINUTE)
+        self.record.bytes += 2 * max(MIB, self.checks.size() - size)
+        report = self.promises.report_has_no_private_text
+        self.audit(lambda: report("--keep", "errors,programs", allowed="PRIVATE-program|year_test"),
+                   lambda: report(f"dom{guest.domid}", "--keep", "vm-names", allowed="PRIVATE-vm"))
+        self.host.destroy_vm(guest)
+
+    @event
+    def reused_domid(self):
+        first = self.change()
+        failed, healthy = (f"PRIVATE-{kind}-{first.seq}" for kind in ("failed", "healthy"))
+        guest = self.host.start_vm(failed, connects=False)
+        backend = f"/local/domain/0/backend/vif/{guest.domid}/0"
+        self.host.write(f"{backend}/hotplug-error", "PRIVATE-error")
+        self.host.write(f"{backend}/hotplug-status", "error")
+        old = self.change(guest)
+        self.host.destroy_vm(guest)
+        self.work(1, HOUR)
+        del self.values[old.path]
+        guest = self.host.start_vm(healthy, domid=guest.domid)
+        self.record.domains.append((first, self.change(guest), {failed: "failed", healthy: "healthy"}))
+        self.audit(lambda: self.promises.report_has_no_private_text(failed, "--keep", "errors",
+                                                                    allowed="PRIVATE-error"),
+                   lambda: self.promises.report_has_no_private_text(healthy, "--keep", "errors,vm-names",
+                                                                    allowed=healthy))
+        result = self.host.vxs("restore", old.path, "--at", f"#{old.seq}", "--apply", check=False)
+        assert result.returncode == 1 and guest.call(Type.READ, old.path) == self.values[old.path], result
+
+    @event
+    def repeated_commands(self):
+        """Each rule is a part of the previous one's text, and must still be added."""
+        top = f"/year/leak-{self.change().seq}"
+        for path, pattern in ((f"/nested{top}/a/key", f"/nested{top}/*/key"), (f"{top}/b/key", f"{top}/*/key"),
+                              (f"{top}/c", f"{top}/*")):
+            self.leak_secret(path, pattern)()
+        self.promises.probe()
+        self.change()
+        self.audit()
+        self.pin()
+        name, kept = list(self.record.pins)[-1], self.record.within_limits()
+        self.change()
+        assert self.host.vxs("pin", "add", name, check=False).returncode, "a pin was replaced"
+        self.host.vxs("redact", "--dry-run", "/year/node")
+        self.host.vxs("redact", "--yes", pattern)
+        self.host.vxs("fsck", "--repair")
+        self.audit()
+        assert all(each.commit for each in kept), "a command without an effect has deleted changes"
+
+    @event
+    def undo(self):
+        call, node, secret = self.host.client.call, "/year/undo/node", "/year/undo/password"
+        self.host.write(node, "PRIVATE-good")
+        self.host.write(secret, "SECRET-kept")
+        before = call(Type.GET_PERMS, node)
+        restore = "restore", "/year/undo", "--at", f"#{self.change().seq}"
+        for _ in range(2):
+            self.host.write(node, "PRIVATE-bad")
+            call(Type.SET_PERMS, node, "b0")
+            self.settle()
+            self.host.vxs(*restore)
+            assert call(Type.READ, node) == "PRIVATE-bad", "a dry run has changed the store"
+            self.host.vxs(*restore, "--apply")
+            assert (call(Type.READ, node), call(Type.GET_PERMS, node)) == ("PRIVATE-good", before)
+            assert call(Type.READ, secret) == "SECRET-kept", "a placeholder was written back"
+            restore += ("--force",)  # The first restore counts as another client.
 
     @event
     def crash(self):
@@ -345,30 +436,32 @@ class Year:
     def pin(self):
         if len(self.record.pins) == 2:
             self.unpin()
-        change = self.sampler.choice(self.record.protected())
-        name = f"pin-{len(self.record.changes)}"
+        change = self.sampler.choice(self.record.within_limits())
+        name = f"PRIVATE-pin-{len(self.record.changes)}"
         self.host.vxs("pin", "add", name, f"#{change.seq}")
-        self.record.pins[name] = change
+        self.record.pins[name], self.record.pinned_epochs[name] = change, set()
 
     @event
     def unpin(self):
         for name in list(self.record.pins)[:1]:
-            self.host.vxs("pin", "rm", name, check=not self.record.pins.pop(name).deletable)
+            self.host.vxs("pin", "rm", name)
+            del self.record.pins[name]
 
     @event
     def damaged_pack(self):
         change = self.sampler.choice(self.record.protected())
         self.host.shut_down()
-        packs = collections.defaultdict(list)  # by epoch; the next one may start with a copy of the commit
-        for index in self.host.history.glob("objects/pack/*.idx"):
-            if bytes.fromhex(change.commit) in index.read_bytes():
-                packs[int(index.name.split("-")[1])].append(index.with_suffix(".pack"))
-        for pack in packs[min(packs)]:
-            os.truncate(pack, pack.stat().st_size // 2)
+        indexes = self.checks.epoch_indexes(change.commit)
+        pins = [name for name, pin in self.record.pins.items() if self.checks.epoch_indexes(pin.commit) == indexes]
+        for index, contents in indexes.items():
+            if bytes.fromhex(change.commit) in contents:
+                pack = index.with_suffix(".pack")
+                os.truncate(pack, pack.stat().st_size // 2)
         self.record.allow_loss(change.time, "damage")
         self.boot()
         self.settle()
         self.host.vxs("fsck", "--repair", check=False)
+        self.forget_pins(pins)
         self.audit()
         assert self.checks.problems() & {"history-damaged", "history-gap"}, "damage raises no alert"
 
@@ -390,6 +483,9 @@ class Year:
         self.change()
         self.idle(DAY + HOUR)
         self.change()
+        self.fail_transaction()
+        self.change()
+        self.promises.probe()
         self.await_expiry()
         assert 0 not in self.host.status()["history_over_quota_domains"]["domids"], "dom0 has a history quota"
         changes, count = self.record.changes, quick_or_full(1, 3)
@@ -399,7 +495,8 @@ class Year:
         first, last = sorted(self.sampler.sample(changes, 2), key=changes.index)
         self.audit(*(lambda each=each: self.checks.queries(each) for each in samples),
                    lambda: self.checks.log(first, last), self.checks.pins, self.checks.git_follows,
-                   self.checks.missing_periods)
+                   self.checks.missing_periods, self.checks.failed_transactions, self.checks.domains)
+        self.promises.check()
 
     def upgrade(self):
         """Ages the host with the old release, and live-updates it to this build."""
@@ -426,7 +523,7 @@ class Year:
     def schedule(self):
         """Yields every event once, and then random ones until the year is over."""
         end = self.now() + 365 * DAY
-        yield "quiet_month"
+        yield from ("quiet_month", "redaction")
         yield from self.random.sample(list(EVENTS), len(EVENTS))
         while self.now() < end:
             yield self.random.choice(quick_or_full(["quiet_month"], [*filter("runaway_script".__ne__, EVENTS)]))
@@ -435,12 +532,17 @@ class Year:
         self.checkpoint()
         for number, name in enumerate(names or self.schedule(), 1):
             print(f"  {timestamp(self.now())} change-{len(self.record.changes)}: {name}", flush=True)
+            if not self.record.pins:
+                self.pin()
             EVENTS[name](self)
             self.checkpoint()
             if number % 10 == 0:
                 self.audit(self.checks.fsck)
         changes = self.record.changes
         self.audit(self.checks.fsck, lambda: self.checks.log(changes[0], changes[-1]))
+        # The simulated host cannot age a transaction, because the daemon has the real monotonic clock.
+        absent = documented_forms() - self.promises.reported_forms - {"Rebased-To"}
+        assert names or not absent, f"no report had {absent}"
         crash = CRASH.search(self.host.log())
         assert not crash, crash[0]
         print(" ", dict(collections.Counter("kept" if each.commit else each.unrecorded or min(each.deletable)
