@@ -11,17 +11,16 @@
 #include <utility>
 
 #include "store/base/numbers.hh"
-#include "store/history/format/domain_file.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/timeline.hh"
 #include "store/history/reader/vm.hh"
-#include "store/xen/device.hh"
 #include "store/xen/paths.hh"
 #include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/context/open_history.hh"
 #include "tools/vxs/diagnosis/instance_linker.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
+#include "tools/vxs/diagnosis/vm_screening.hh"
 
 namespace vxs::tools {
 namespace {
@@ -36,61 +35,9 @@ constexpr std::int64_t kCrashWindowUs = 10 * diagnosis::kMinute;
 /// The history may defer the publication of a guest's own changes for this long.
 constexpr std::int64_t kMaxDeferralUs = diagnosis::kMinute;
 
-/// The nodes of one tree that show, without a diagnosis, that a VM has started and still runs.
-class RunningVms {
- public:
-  explicit RunningVms(const reader::TreeView& tree) : tree_(tree) {}
-
-  /// Returns true if the domain has not shut down, and has disks or network cards that are all
-  /// connected. Only a backend's state counts, which the guest cannot write.
-  [[nodiscard]] Result<bool> has_started(DomId domid, const std::set<DomId>& backend_domains) {
-    bool has_devices = false;
-    for (const DomId host : backend_domains) {
-      if (!backends_.contains(host)) backends_[host] = VXS_TRY(list_backends(host));
-      const auto [begin, end] = backends_[host].equal_range(domid);
-      for (auto entry = begin; entry != end; ++entry) {
-        const auto devices = VXS_TRY(tree_.children(entry->second));
-        for (const reader::HistoryChild& device : devices) {
-          if (!VXS_TRY(is_connected(device.node))) return false;
-          has_devices = true;
-        }
-      }
-    }
-    if (!has_devices) return false;
-    const std::string file = reader::domain_file(tree_.repository(), tree_.root(), domid);
-    return !file.empty() && store::domain_file_value(file, "shutdown").empty();
-  }
-
- private:
-  using Backends = std::multimap<DomId, reader::HistoryNode>;
-
-  [[nodiscard]] Result<Backends> list_backends(DomId host) const {
-    Backends backends;
-    for (const xen::DeviceClass& row : xen::kDeviceClasses) {
-      if (row.frontend != "vbd" && row.frontend != "vif") continue;
-      const auto directory = VXS_TRY(tree_.find(xen::backends_path(host, row.backend)));
-      if (!directory) continue;
-      const auto guests = VXS_TRY(tree_.children(*directory));
-      for (const reader::HistoryChild& guest : guests) {
-        if (const auto domid = parse_integer<DomId>(guest.name))
-          backends.emplace(*domid, guest.node);
-      }
-    }
-    return backends;
-  }
-
-  [[nodiscard]] Result<bool> is_connected(const reader::HistoryNode& device) const {
-    if (device.kind != reader::HistoryNode::Kind::kDirectory) return false;
-    const auto state = VXS_TRY(reader::TreeView(tree_.repository(), device.id).find("/state"));
-    return state && VXS_TRY(tree_.value(*state)) == "4";
-  }
-
-  reader::TreeView tree_;
-  std::map<DomId, Backends> backends_;  ///< By backend domain.
-};
-
 /// The domains that were created or had an event in a period.
 struct ActiveDomains {
+  Seq after_seq = 0;                    ///< The last record before the period.
   std::map<DomId, unsigned> creations;  ///< How many commits may have created each domain path.
   std::map<DomId, std::set<DomId>> backend_domains;  ///< Only those other than dom0.
 };
@@ -105,6 +52,7 @@ Result<ActiveDomains> find_active_domains(const reader::Repository& repository,
   ActiveDomains active;
   const auto position = VXS_TRY(reader::locate_time(repository, since_us, since_us - 1));
   const Seq after_seq = position.candidates.empty() ? 0 : position.candidates.front().seq;
+  active.after_seq = after_seq;
   if (after_seq >= head.seq) return active;
   const auto is_relevant = [](const CommitKey& key) {
     if (key.kind == CommitKey::Kind::kDomainEvent) return true;
@@ -200,17 +148,24 @@ class FailureFinder {
     // A start can fail some minutes after its last event.
     const std::int64_t since_us = now_us_ - kRecentWindowUs - diagnosis::kBootTime;
     ActiveDomains active = VXS_TRY(find_active_domains(repository_, head_, since_us));
-    InstanceQuery query{.since_us = since_us};
+    std::map<DomId, std::set<DomId>> others;
     RunningVms running(tree_);
     for (const auto& [domid, creations] : active.creations) {
       std::set<DomId>& hosts = active.backend_domains[domid];
       hosts.insert(0);
       if (creations > 1 || !VXS_TRY(running.has_started(domid, hosts))) {
-        query.domids.insert(domid);
+        others.emplace(domid, hosts);
       } else if (creations == 1) {
-        started_.push_back(domid);
+        started_.emplace(domid, head_.tree);
       }
     }
+    if (others.empty()) return {};
+    auto ended = VXS_TRY(find_deliberate_ends(repository_, head_, active.after_seq, others));
+    InstanceQuery query{.since_us = since_us};
+    for (const auto& [domid, hosts] : others) {
+      if (!ended.contains(domid)) query.domids.insert(domid);
+    }
+    started_.merge(ended);
     if (query.domids.empty()) return {};
     VXS_TRY(find_instances(repository_, head_, query,
                            [this](const InstanceLocation& location) { return visit(location); }));
@@ -241,14 +196,16 @@ class FailureFinder {
            outcome.healthy_since_us.value_or(now_us_) <= now_us_ - kCrashWindowUs;
   }
 
-  /// Returns true if a running VM of that name was created after the record `seq`.
+  /// Returns true if a VM of that name was created after the record `seq`, and has run.
   [[nodiscard]] Result<bool> has_restarted(const std::string& name, Seq seq) {
-    for (const DomId domid : std::exchange(started_, {}))
-      started_by_name_.emplace(VXS_TRY(name_in(head_.tree, domid)), domid);
+    for (const auto& [domid, root] : std::exchange(started_, {}))
+      started_by_name_.emplace(VXS_TRY(name_in(root, domid)), std::pair(domid, root));
     const auto [begin, end] = started_by_name_.equal_range(name);
     for (auto entry = begin; entry != end; ++entry) {
-      const auto path = VXS_TRY(tree_.find(xen::domain_path(entry->second)));
-      if (path && VXS_TRY(tree_.meta(*path)).created.seq > seq) return true;
+      const auto& [domid, root] = entry->second;
+      const reader::TreeView tree(repository_, root);
+      const auto path = VXS_TRY(tree.find(xen::domain_path(domid)));
+      if (path && VXS_TRY(tree.meta(*path)).created.seq > seq) return true;
     }
     return false;
   }
@@ -292,8 +249,9 @@ class FailureFinder {
   reader::TreeView tree_;
   std::int64_t now_us_;
   InstanceLinker linker_;
-  std::vector<DomId> started_;  ///< Running VMs that are not yet in `started_by_name_`.
-  std::multimap<std::string, DomId> started_by_name_;
+  /// The VMs that need no diagnosis, each with a tree in which it runs, until has_restarted().
+  std::map<DomId, store::ObjectId> started_;
+  std::multimap<std::string, std::pair<DomId, store::ObjectId>> started_by_name_;
   std::map<std::string, Outcome> outcomes_;
   std::vector<FailedVm> failures_;
 };

@@ -68,6 +68,19 @@ class FailedVmTest(HostTest):
         self.host.advance(3 * MINUTE)
         self.assertEqual(self.announced(), [])
 
+    def test_crash_during_a_requested_shutdown_is_announced(self):
+        guest = self.host.start_vm("web")
+        for command in "", "poweroff":
+            self.host.write(f"{guest.home}/control/shutdown", command)
+        self.crash(guest)
+        self.assertEqual([name for name, _ in self.announced()], ["web"])
+
+    def test_crash_is_announced_although_another_vm_had_a_deliberate_end_with_its_domid(self):
+        guest = self.host.start_vm("web")
+        self.crash(guest)
+        self.host.destroy_vm(self.host.start_vm("mail", domid=guest.domid))
+        self.assertEqual([name for name, _ in self.announced()], ["web"])
+
     def test_readme_shows_the_real_alert(self):
         [shown] = re.findall(r"(?m)^# vxs status \| head -n 1\n(.*)\n```", (SOURCE / "README.md").read_text("utf-8"))
         self.fail_start("vm02")
