@@ -83,7 +83,7 @@ class FailedVmTest(HostTest):
 
     def test_readme_shows_the_real_alert(self):
         [shown] = re.findall(r"(?m)^# vxs status \| head -n 1\n(.*)\n```", (SOURCE / "README.md").read_text("utf-8"))
-        self.fail_start("vm02")
+        self.host.fail_start("vm02")
         self.host.sync()
         actual = self.host.vxs("status").stdout.splitlines()[0]
         self.assertEqual(*(re.sub(r"\d{4}-\d\d-\d\d [\d:]{8}", "TIME", line) for line in (shown, actual)))
