@@ -21,7 +21,6 @@
 #include "tests/bench/script_shell.hh"
 #include "tests/bench/usage.hh"
 #include "tests/bench/workloads.hh"
-#include "tests/support/contents.hh"
 
 namespace vxs::bench {
 
@@ -73,8 +72,9 @@ Frame write_memory_targets(Host& host, unsigned count) {
 
 // Checks that the socket client and a guest are still connected and get the right replies.
 void probe(Host& host) {
+  const Frame path = request(support::kGetDomainPath, {"2"});  // It needs no permissions.
   if (host.toolstack().call(read_request("/local/domain/1/name")) != "vm1" ||
-      host.guests().at(2).call(read_request("name")) != "vm2") {
+      !host.guests().at(2).call(path).starts_with("/local/domain/2")) {
     throw BenchError("the daemon returned a wrong value");
   }
 }
@@ -92,15 +92,8 @@ double crash_pause_ms(Host& host) {
   return elapsed_ms - main_thread_delay_us(pid) / 1e3;
 }
 
-// C xenstored keeps its pid in a live update, and appends -U to its command line.
-bool is_updated(const Server& server, pid_t old_pid) {
-  if (server.options().kind == ServerKind::kVxenstored) return server.serving_pid() != old_pid;
-  const std::string arguments = support::contents(fmt::format("/proc/{}/cmdline", old_pid));
-  return arguments.ends_with(std::string_view("-U\0", 3));
-}
-
-// Live-updates the daemon to the same binary, for the first time. Returns the highest latency of
-// probe(), without the time that the new daemon spent waiting for a CPU.
+// Live-updates the daemon to the same binary. Returns the highest latency of probe(), without the
+// time that the new daemon spent waiting for a CPU.
 double live_update_pause_ms(Host& host) {
   Server& server = host.server();
   const pid_t old_pid = server.serving_pid();
@@ -120,7 +113,9 @@ double live_update_pause_ms(Host& host) {
   // Delay: paces the probes.
   for (bool is_replaced = false; !is_replaced; std::this_thread::sleep_for(200us)) {
     if (Clock::now() > deadline) throw BenchError("the live update did not replace the daemon");
-    is_replaced = is_updated(server, old_pid);
+    // C xenstored replies only after its exec.
+    is_replaced = keeps_pid ? reply.wait_for(0s) == std::future_status::ready
+                            : server.serving_pid() != old_pid;
     const auto start = Clock::now();
     probe(host);
     longest_ms = std::max(longest_ms, ms_since(start));
@@ -401,11 +396,17 @@ class Scenarios {
 
   void restart() {
     for (Contender& contender : our_servers()) measure_pauses(contender);
-    // C xenstored cannot survive a crash, so its live update is the reference for all pauses.
+  }
+
+  // All runs, which share their host. C xenstored cannot survive a crash, so its live update is the
+  // reference for all pauses. With watches, it would take minutes to populate.
+  void stock_update() {
     Contender stock("c", ServerOptions{ServerKind::kStockC});
-    stock.host.populate(scaled(1000));
-    stock.host.server().settle();
-    record("restart", stock, "update-pause", live_update_pause_ms(stock.host));
+    stock.host.populate_without_watches(scaled(1000));
+    for (unsigned run = 0; run < settings_.runs; ++run) {
+      stock.host.server().settle();
+      record("restart", stock, "update-pause", live_update_pause_ms(stock.host));
+    }
   }
 
  private:
@@ -587,7 +588,8 @@ std::vector<std::string> run_scenarios(const std::set<std::string>& names, const
       {"guests", runs, [&] { scenarios.requests("guests-", 100); }},
       {"large", 1, [&] { scenarios.large(); }},
       {"scale", 1, [&] { scenarios.scale(); }},
-      {"restart", runs, [&] { scenarios.restart(); }}};
+      {"restart", runs, [&] { scenarios.restart(); }},
+      {"restart", 1, [&] { scenarios.stock_update(); }}};
   std::erase_if(steps, [&](const Group& step) {
     return std::ranges::none_of(names,
                                 [&](const auto& name) { return name.starts_with(step.prefix); });

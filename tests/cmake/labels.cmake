@@ -25,7 +25,7 @@ function(vxs_test_labels variable test tier)
     # The details of vxs, and the sweeps over all recordings.
     "recordings(_announcements|_boundary|_durations|_excerpts|_hints|_report)?"
     archive_periods backup git_as_owner ingest_integration_test json_schema missing_history promtool_checks races_recording
-    source_choice vxs_integration_test xen_tables)
+    long_command report_scale source_choice vxs_integration_test xen_tables)
   set(labels ${tier} ${ARGN})
   if(tier MATCHES "^(unit|integration|crash|lint)$" AND NOT "${test}." MATCHES "^(${omitted})[.]")
     list(APPEND labels default)
