@@ -113,7 +113,8 @@ def produce_every_form(host, guest):
             guest.call(Type.WRITE, f"{top}/PRIVATE-noise", "PRIVATE-" + os.urandom(1000).hex())
         return guest.domid in host.status()["history_over_quota_domains"]["domids"]
 
-    top = f"{guest.home}/data/PRIVATE-guest"
+    top = f"{guest.home}/PRIVATE-guest"
+    host.create((top, guest.domid, 0, {}))
     run_private_program(host, 0)
     exercise(guest, host.client, top)
     guest.call(Type.WRITE, "/PRIVATE-forbidden", "SECRET-forbidden", check=False)

@@ -93,14 +93,14 @@ class Promises:
         assert not files, f"a redacted value is in {files}"
 
     def history_has_the_present_store(self):
-        """git-format.md, The tree. A guest's history quota may hide the nodes below its `data`."""
+        """git-format.md, The tree. A guest's history quota may hide the nodes that it can write."""
         def walk(path):
             if not hidden.match(path):
                 live[path] = call(Type.READ, path), call(Type.GET_PERMS, path).replace("\0", ",")
                 for name in filter(None, call(Type.DIRECTORY, path).split("\0")):
                     walk(os.path.join(path, name))
 
-        call, live, hidden = self.host.client.call, {}, re.compile(r"/local/domain/\d+/data/")
+        call, live, hidden = self.host.client.call, {}, re.compile(r"/local/domain/\d+/(data|PRIVATE-guest)/")
         walk("/")
         result = self.host.vxs("--json", "ls", "/", check=False)
         recorded = {each["path"]: (each["value"], re.sub(r"#\w+", "", each["permissions"]))
