@@ -16,6 +16,7 @@ function(vxs_test_cost variable test tier)
     differential_test.DifferentialTest
     history_followers
     history_power_cut_test.HistoryEpochCrashTest
+    history_power_cut_test.HistoryExpirySoak
     history_process_integration_test.HistoryOnSmallDisk
     history_process_integration_test.HistoryProcessTest
     history_year
