@@ -49,7 +49,9 @@ std::vector<UnusableQuota> find_unusable_quotas(const QuotaSettings& quotas,
          fmt::format("{}invalid quota '{} = {}': expected 0 for no limit, or at least {}, which a "
                      "Linux guest with one disk needs{}",
                      location, info.name, limit, minimum,
-                     quota == Quota::kMemory ? " (a size needs a unit, as in \"16MiB\")" : "")});
+                     quota == Quota::kMemory && limit < 1024
+                         ? " (a size needs a unit, as in \"16MiB\")"
+                         : "")});
   }
   return found;
 }

@@ -1,8 +1,8 @@
 #include "daemon/reload/config_loader.hh"
 
-#include <algorithm>
 #include <filesystem>
 #include <utility>
+#include <vector>
 
 #include "daemon/config/quota_minimums.hh"
 #include "daemon/config/runtime_directory.hh"
@@ -31,12 +31,24 @@ bool has_entry(const std::string& path) {
   return exists(std::filesystem::symlink_status(path, ignored));
 }
 
-/// --check-config refuses such a quota. Here it must not prevent a boot or a live update, nor stop
-/// the history. An option is accepted, as C xenstored accepts it.
+/// An option is accepted, as C xenstored accepts it.
+std::vector<config::UnusableQuota> unusable_quotas_in_files(const config::Config& config) {
+  if (config.xen == config::XenMode::kOff) return {};  // There are no guests.
+  auto quotas = config::find_unusable_quotas(config.quotas, config.files);
+  std::erase_if(quotas, [](const config::UnusableQuota& quota) { return !quota.is_from_file; });
+  return quotas;
+}
+
+/// For a reload. The value in force is safer than the default, which may be much higher.
+Result<config::Config> refuse_unusable_quotas(config::Config config) {
+  const auto unusable = unusable_quotas_in_files(config);
+  if (unusable.empty()) return config;
+  return invalid(unusable.front().message);
+}
+
+/// Such a quota must not prevent a boot or a live update, nor stop the history.
 config::Config without_unusable_quotas(config::Config config) {
-  if (config.xen == config::XenMode::kOff) return config;  // There are no guests.
-  for (const auto& unusable : config::find_unusable_quotas(config.quotas, config.files)) {
-    if (!unusable.is_from_file) continue;
+  for (const auto& unusable : unusable_quotas_in_files(config)) {
     config.quotas[unusable.quota] = config::quota_info(unusable.quota).default_value;
     config.warnings.push_back(unusable.message + "; using the default");
   }
@@ -175,7 +187,7 @@ bool ConfigLoader::reload(const ReloadTargets& targets, supervisor::Client& supe
   const auto next = fetch_files(supervisor).and_then([&](const config::ConfigFiles& current) {
     if (is_repair) return parse(current);  // Removing an invalid file also repairs it.
     return config::reparse_config(argc_, argv_, environment_, current, targets.config.files)
-        .map(without_unusable_quotas);
+        .and_then(refuse_unusable_quotas);
   });
   if (!next) {
     spdlog::error(
@@ -186,10 +198,6 @@ bool ConfigLoader::reload(const ReloadTargets& targets, supervisor::Client& supe
   }
   if (is_repair) return true;  // Only a new daemon can open the history.
   if (next->files.empty() && targets.config.files.empty()) return false;
-  for (const std::string& warning : next->warnings) {
-    if (std::ranges::count(targets.config.warnings, warning) == 0) spdlog::warn("{}", warning);
-  }
-  targets.config.warnings = next->warnings;
   targets.config.files = next->files;
   // Save before applying, so that a value that is logged as changed survives a crash.
   save(targets.config, supervisor);

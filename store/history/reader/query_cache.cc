@@ -52,15 +52,10 @@ bool is_own_directory(const fs::path& path, mode_t forbidden_mode) {
          (info.st_mode & forbidden_mode) == 0;
 }
 
-/// Creates a directory and its missing ancestors, but only within a directory of this user.
-void create_own_directories(const fs::path& path) {
-  std::error_code ignored;
-  fs::path partial;
-  for (const fs::path& name : path) {
-    const fs::path parent = partial;
-    partial /= name;
-    if (!fs::exists(partial, ignored) && is_own_directory(parent, 0))
-      ::mkdir(partial.c_str(), S_IRWXU);
+/// Creates `root` and its parent, such as ~/.cache, but only within a directory of this user.
+void create_cache_root(const fs::path& root) {
+  for (const fs::path& directory : {root.parent_path(), root}) {
+    if (is_own_directory(directory.parent_path(), 0)) ::mkdir(directory.c_str(), S_IRWXU);
   }
 }
 
@@ -120,7 +115,7 @@ void QueryCache::remove(std::string_view name) const { ::unlink(path(name).c_str
 
 bool QueryCache::create_directory() const {
   const fs::path root = directory_.parent_path();
-  create_own_directories(root);
+  create_cache_root(root);
   if (!is_private_cache(root)) return false;
   std::error_code ignored;
   if (fs::exists(directory_ / kSourceFile, ignored)) return true;

@@ -99,8 +99,9 @@ Pager::Pager() {
   if (command.empty()) return;
   const auto pipe = make_pipe();
   if (!pipe) return;
-  // F: exit if the output fits on one screen. R: show colours. X: do not clear the screen.
-  ::setenv("LESS", "FRX", /*overwrite=*/0);
+  // F: exit if the output fits on one screen. R: show colours. X: do not clear the screen. K: exit
+  // at Ctrl-C, which would otherwise leave an empty pager in place of a long command.
+  ::setenv("LESS", "FRXK", /*overwrite=*/0);
   pager_pid = spawn_pager(command, pipe->read_end.get());
   if (pager_pid == 0) return;
   saved_stdout_ = redirect_descriptor(STDOUT_FILENO, pipe->write_end.get());

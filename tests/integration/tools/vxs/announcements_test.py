@@ -265,13 +265,15 @@ class PendingChangeTest(HostTest):
         self.assertIn("invalid quota 'memory = 16'", self.check_config("-Q", "memory=16").stderr)
         (self.host.dir / "config").write_text(f"quota.watches = 1\n{self.host.config_text()}")
         self.assertIn("config:1: invalid quota", self.check_config().stderr)
-        self.reload("The daemon ignores a setting: [^ ]*config:1: .*")
-        expect_default(1)
-        for request in ("-f", BUILD / "daemon/vxenstored"), ("-s",):
-            self.assertEqual(self.host.client.call(Type.CONTROL, "live-update", *request), "OK")
-        expect_default(2)
+        self.host.client.call(Type.CONTROL, "quota", "set", "watches", 100)
+        self.host.supervisor.send_signal(signal.SIGHUP)
+        wait_until(lambda: "reload failed" in self.host.log(), "the reload is refused")
+        self.assertRegex(self.host.client.call(Type.CONTROL, "quota"), r"(?m)^watches *: *100 ")
         self.host.shut_down()
         self.host.boot()
+        expect_default(2)
+        for request in ("-f", BUILD / "daemon/vxenstored"), ("-s",):
+            self.assertEqual(self.host.client.call(Type.CONTROL, "live-update", *request), "OK")
         expect_default(3)
 
     def test_overridden_key_and_misnamed_drop_in_are_named(self):

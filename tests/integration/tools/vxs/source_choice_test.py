@@ -106,7 +106,7 @@ class SourceChoiceTest(unittest.TestCase):
     def test_changes_need_an_option_that_names_the_daemons_history(self):
         self.start_daemon()
         self.expect("vxs pin add kept && git clone --mirror state/history.git copy")
-        for command in CHANGES:
+        for command in *CHANGES, "fsck --repair":
             self.expect(f"vxs -R copy {command}", (1, 3), "writes")
         for command in CHANGES + LOCAL_CHANGES:
             self.expect(f"VXS_REPOSITORY=state/history.git vxs {command}", (2,), "makes changes")

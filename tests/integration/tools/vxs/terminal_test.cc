@@ -37,7 +37,7 @@ TEST_F(TerminalTest, LongOutputGoesThroughThePager) {
   EXPECT_THAT(run.out, HasSubstr("\x1b[33m")) << "the pager must not disable colours";
   const VxsResult preferred =
       on_terminal({"log"}, {{"PAGER", kPrefixingPager}, {"VXS_PAGER", "echo LESS=$LESS"}});
-  EXPECT_EQ(preferred.out, "LESS=FRX\r\n");
+  EXPECT_EQ(preferred.out, "LESS=FRXK\r\n");
 }
 
 TEST_F(TerminalTest, PagerExpectsUtf8InAnyLocale) {
