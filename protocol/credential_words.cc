@@ -153,7 +153,7 @@ std::uint32_t letter_set(std::string_view text) noexcept {
 
 /// Returns false if `name` lacks a letter of every word that is_credential_word() can accept.
 bool has_letters_of_credential(std::string_view name) {
-  static const std::vector<std::uint32_t> kLetterSets = [] {
+  static const std::vector<std::uint32_t> letter_sets = [] {
     std::vector<std::uint32_t> sets{letter_set("key"), letter_set("token")};
     for (const WordGroup& group : kWordGroups) {
       if (group.match == Match::kKeyKind) continue;
@@ -162,7 +162,7 @@ bool has_letters_of_credential(std::string_view name) {
     return sets;
   }();
   const std::uint32_t absent = ~letter_set(name);
-  return std::ranges::any_of(kLetterSets, [absent](auto set) { return (set & absent) == 0; });
+  return std::ranges::any_of(letter_sets, [absent](auto set) { return (set & absent) == 0; });
 }
 
 bool has_credential_word(std::string_view name, NameUse use) {
