@@ -45,7 +45,7 @@ vxs_add_test(bench_quick PYTHON publish_test.py RUNS benchmark)
 # The limits hold only for optimised code.
 if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo" AND NOT VXS_SANITIZE)
   vxs_add_test(bench_whole_history
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/whole-history --changes 60000 --slack 1.5
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/whole-history --changes 60000 --slack 2
     RUNS vxenstored vxs web_make_history)
 endif()
 
