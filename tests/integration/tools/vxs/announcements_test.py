@@ -26,6 +26,16 @@ class HostTest(unittest.TestCase):
         status = json.loads(self.host.vxs("--json", "status", check=False).stdout)
         return [f"{each['message']} {each['advice']}" for each in status["problems"] if each["problem"] == kind]
 
+    def run_script(self, name, requests):
+        """Runs a script whose child makes `requests` on one connection. Returns the script's path."""
+        script = self.host.dir / name
+        script.write_text(f"#!/bin/sh\n{sys.executable} -c \"$1\"\nexit\n")
+        script.chmod(0o755)
+        client = (f"from wire_client import *; client = WireClient({str(self.host.supervisor.socket)!r}); "
+                  f"client.call(Type.WRITE, '/first', 1); {requests}")
+        subprocess.run([script, client], check=True)
+        return script
+
 
 class FailedVmTest(HostTest):
     def scrape(self):
@@ -51,6 +61,16 @@ class FailedVmTest(HostTest):
         self.host.destroy_vm(self.host.start_vm("b"))
         self.assertEqual(self.announced(), [])
         self.assertIn("\nvxenstored_running_vms 1\n", self.host.vxs("metrics").stdout)
+
+    def test_unfinished_start_is_announced_only_if_its_own_process_undoes_it(self):
+        self.host.destroy_vm(self.host.start_vm("aborted", connects=False))
+        guest = self.host.start_vm("destroyed", connects=False)
+        paths = [f"/local/domain/0/backend/vif/{guest.domid}", guest.home]
+        self.run_script("xl-destroy", f"[client.call(Type.RM, path) for path in {paths!r}]")
+        self.host.guests.remove(guest)
+        guest.destroy()
+        self.host.wait_for(lambda status: status["running_vms"] == 0, "the VM is released")
+        self.assertEqual(self.announced(), [("aborted", "toolstack_aborted")])
 
     def test_failed_start_lasts_until_a_good_one(self):
         for name in "mail", "mail", "web":
@@ -164,16 +184,6 @@ class ReplyWaitTest(HostTest):
 
 
 class OriginatorTest(HostTest):
-    def run_script(self, name, requests):
-        """Runs a script whose child makes `requests` on one connection. Returns the script's path."""
-        script = self.host.dir / name
-        script.write_text(f"#!/bin/sh\n{sys.executable} -c \"$1\"\nexit\n")
-        script.chmod(0o755)
-        client = (f"from wire_client import *; client = WireClient({str(self.host.supervisor.socket)!r}); "
-                  f"client.call(Type.WRITE, '/first', 1); {requests}")
-        subprocess.run([script, client], check=True)
-        return script
-
     def paths(self, *arguments):
         """Returns the first path of each change, and whether the answer admits to missing launchers."""
         result = self.host.vxs("--json", *arguments, check=False)
