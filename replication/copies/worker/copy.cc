@@ -319,6 +319,8 @@ Result<void> Copy::drop_secrets(const Rules& rules, std::span<const store::Epoch
 Result<void> Copy::redact(Rules rules) {
   if (rules.empty()) return {};
   VXS_TRY(drop_secrets(rules, epochs_));
+  // open() may have deleted the rest of a pack that an interrupted redaction left behind.
+  VXS_TRY(files_.sync_directory(files_.path() + "/objects/pack"));
   Rules saved = VXS_TRY(read_rules(files_));
   rules.merge(saved);
   return files_.write_state(store::RedactionRules::kFile, format_rules(rules));

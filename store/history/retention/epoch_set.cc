@@ -328,7 +328,11 @@ Result<void> EpochSet::resume_replacement() {
   if (epochs_.empty()) return {};
   const EpochBoundary end = std::exchange(epochs_.back().end, {});
   const ObjectId main = VXS_TRY(read_intact_ref(files_, RepositoryFiles::kMain));
-  if (main == old || main == end.heads[kMainBranch]) return move_heads({end.heads, end.seq});
+  if (main == old || main == end.heads[kMainBranch]) {
+    // The killed process may have moved a branch without making that durable.
+    VXS_TRY(files_.sync_directory(files_.path() + "/refs/heads"));
+    return move_heads({end.heads, end.seq});
+  }
   // The history has continued without the replacement, which is therefore obsolete.
   return files_.remove(fmt::format("vxenstored/{}", kNextEpochsFile));
 }
