@@ -73,7 +73,9 @@ Result<void> stop_service(Context& context) {
   if (!exit_fd) return os_error("cannot monitor vxenstored", errno);
   VXS_TRY(process::request_stop(pid));
   pollfd exited{exit_fd.get(), POLLIN, 0};
-  while (::poll(&exited, 1, -1) < 0 && errno == EINTR) continue;
+  constexpr int kProgressIntervalMs = 100;
+  while (::poll(&exited, 1, kProgressIntervalMs) <= 0)
+    context.out.show_progress("waiting for the daemon to save the store and exit");
   VXS_TRY(wait_until_socket_is_closed(location.socket));
   context.out.write(fmt::format("vxenstored has stopped.\n{}{} Then run '{} status'.\n", kHintLabel,
                                 find_restart_advice(location.socket).start_daemon,
