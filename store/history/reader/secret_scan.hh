@@ -5,12 +5,16 @@
 // commit messages.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
+#include <mutex>
 #include <set>
+#include <span>
 #include <string>
-#include <utility>
+#include <vector>
 
 #include "store/base/result.hh"
 #include "store/history/format/epochs.hh"
@@ -29,25 +33,35 @@ enum class Exposure : std::uint8_t {
 /// Safe to use while the daemon is writing. Not thread-safe.
 class SecretScanner {
  public:
-  SecretScanner(std::string repository, Redaction redaction)
-      : files_(*env_, std::move(repository), false), redaction_(std::move(redaction)) {}
+  SecretScanner(std::string repository, Redaction redaction);
 
   /// Scans the epoch's published packs, except those that an earlier call has scanned. The result
   /// covers both. Error: kIo, if a failure is not evidence of damage.
   [[nodiscard]] Result<Exposure> scan(const Epoch& epoch);
+  /// Like scan(), for distinct epochs and on several threads. The calling thread regularly passes
+  /// the number of finished epochs to `on_progress`.
+  [[nodiscard]] Result<std::vector<Exposure>> scan_all(
+      std::span<const Epoch> epochs, const std::function<void(std::size_t)>& on_progress);
   /// Fails with kIo if the repository has objects or index files that belong to no epoch, and which
   /// scan() therefore does not cover.
   [[nodiscard]] Result<void> check_no_stray_files();
 
  private:
-  Result<void> scan_new_packs(const Epoch& epoch, Exposure& exposure);
+  struct EpochResult {
+    Exposure exposure = Exposure::kNone;
+    std::set<std::string> scanned_packs;
+  };
+
+  /// These modify only their arguments. `clean_tree` is a root tree that holds no secret, or null.
+  Result<Exposure> scan_epoch(const Epoch& epoch, EpochResult& result, ObjectId& clean_tree);
+  Result<void> scan_new_packs(const Epoch& epoch, EpochResult& result, ObjectId& clean_tree);
 
   std::unique_ptr<Env> env_ = make_posix_env();
   RepositoryFiles files_;
   Redaction redaction_;
-  std::map<EpochNumber, Exposure> results_;
-  std::set<std::string> scanned_packs_;
-  ObjectId clean_tree_;  // The last root tree that was found to hold no secret.
+  std::map<EpochNumber, EpochResult> results_;
+  std::vector<ObjectId> clean_trees_;  // The last one of each thread.
+  std::mutex listing_mutex_;           // Listing a pack briefly needs up to 80 MiB.
 };
 
 }  // namespace vxs::store::reader

@@ -175,6 +175,11 @@ void tune_libgit2() {
   git_libgit2_opts(GIT_OPT_SET_MWINDOW_FILE_LIMIT, std::size_t{512});
 }
 
+void tune_libgit2_for_scan() {
+  tune_libgit2();
+  git_libgit2_opts(GIT_OPT_ENABLE_CACHING, 0);
+}
+
 Result<reader::Repository> open_repository(const std::string& path,
                                            reader::Repository::Index index) {
   constexpr const char* kHint =
