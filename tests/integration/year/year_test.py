@@ -468,12 +468,15 @@ class Year:
     @event
     def disable_and_enable(self):
         problems = self.checks.problems()
-        self.host.configure(enabled=False)
-        self.outage = "disabled"
-        self.work(2, DAY)
-        self.random.choice([self.reboot, self.overrun_journal])()
-        self.host.configure(enabled=True)
-        self.end_outage()
+        # In this order, the first gap is certain to have the number of its missing changes.
+        for lose_journal in self.overrun_journal, self.reboot:
+            self.host.configure(enabled=False)
+            self.outage = "disabled"
+            self.work(2, DAY)
+            lose_journal()
+            self.host.configure(enabled=True)
+            self.end_outage()
+            self.change()
         raised = {code for code in self.checks.problems() - problems if code.startswith("history-")}
         assert not raised, f"a deliberate gap raises {raised}"
 
