@@ -131,4 +131,7 @@ foreach(program pool_basics_test replication_system_test)
   set_target_properties(${program} PROPERTIES VXS_USES_GRPC ON)
   # The -pthread of gRPC defines this obsolete macro, which would invalidate the precompiled header.
   target_compile_options(${program} PRIVATE -U_REENTRANT)
+  if(CMAKE_CXX_COMPILER_ID STREQUAL Clang)  # It compares the option itself.
+    set_target_properties(${program} PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
+  endif()
 endforeach()
