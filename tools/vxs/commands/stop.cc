@@ -62,11 +62,15 @@ Result<void> stop_service(Context& context) {
   const Location location = VXS_TRY(context.source.configured_location());
   const pid_t pid = VXS_TRY(find_main_process(location.socket));
   if (!context.common.state_dir.empty()) {
-    const client::Status daemon = VXS_TRY(context.source.daemon());
-    if (daemon.state_dir != location.state_dir) {
+    const auto& daemon = context.source.daemon();
+    if (!daemon) {
+      return with_hint(with_context("cannot check the state directory", daemon.error()),
+                       "no stop was requested; omit --state-dir to stop the daemon on this socket");
+    }
+    if (daemon->state_dir != location.state_dir) {
       return invalid(fmt::format("invalid state directory '{}': the daemon on {} uses {}",
                                  location.state_dir, location.socket,
-                                 daemon.state_dir.value_or("another")));
+                                 daemon->state_dir.value_or("another")));
     }
   }
   const Descriptor exit_fd = open_exit_fd(pid);

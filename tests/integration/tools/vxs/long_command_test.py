@@ -12,7 +12,8 @@ import tempfile
 import time
 import unittest
 
-from programs import ENVIRONMENT, RECORDINGS, VXS, Background, import_recording, json_lines, run, run_vxs, wait_until
+from programs import (ENVIRONMENT, RECORDINGS, VXS, Background, Daemon, import_recording, json_lines, run, run_vxs,
+                      wait_until)
 from simulated_host import SimulatedHost
 from wire_client import Type, encode
 
@@ -78,6 +79,23 @@ class LongCommand(unittest.TestCase):
         self.assertRegex(text, r"\rvxs: \[\d+ s\] reading the history at [-\d]+ \d\d:\d\d; \d+ objects so far")
         self.assertIn("/tool/busy", re.split(r"objects so far\x1b\[K\r\x1b\[K", text)[-1])
         self.assertNotIn("objects", text.rsplit("\r\x1b[K")[-1])
+
+    def test_slow_stop_shows_its_wait_and_a_refused_one_its_outcome(self):
+        with Daemon(self.dir, stderr=subprocess.DEVNULL) as daemon:
+            environment = daemon.environment | {"TERM": "xterm"}
+            status = json_lines(run_vxs("--json", "status", env=environment, check=False))[0]["daemon"]
+            screen, terminal = pty.openpty()
+            self.addCleanup(os.close, screen)
+            os.kill(status["pid"], signal.SIGSTOP)
+            refused = run_vxs("--state-dir", status["state_dir"], "stop", env=environment, check=False)
+            with Background(VXS, "stop", stdout=terminal, stderr=terminal, env=environment) as stop:
+                os.close(terminal)
+                text = os.read(screen, 4096).decode()
+                os.kill(status["pid"], signal.SIGCONT)
+                text += read_to_end(screen)
+                self.assertEqual(stop.wait(), 0, text)
+        self.assertIn("no stop was requested", refused.stderr)
+        self.assertRegex(text, r"(?s)\] waiting for the daemon.*\r\x1b\[Kvxenstored has stopped")
 
     def test_an_interrupted_ingest_leaves_no_partial_history(self):
         log, output = self.dir / "access.log", self.dir / "output.git"

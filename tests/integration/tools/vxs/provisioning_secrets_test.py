@@ -69,7 +69,7 @@ class XenHost(unittest.TestCase):
             self.assertFalse(file.is_file() and SECRET.encode() in file.read_bytes(), file)
         for path, value in ORDINARY.items():
             self.assertEqual(host.vxs("read", path).stdout, value + "\n")
-        self.assertIn("No epoch holds", host.vxs("redact", "--dry-run").stdout)
+        self.assertRegex(host.vxs("redact", "--dry-run").stdout, r"(?s)No epoch holds.*nothing was changed")
 
     def test_secrets_stay_out_by_default(self):
         host = self.start()
