@@ -446,6 +446,7 @@ class Year:
         for name in list(self.record.pins)[:1]:
             self.host.vxs("pin", "rm", name)
             del self.record.pins[name]
+        self.record.apply_limits(self.now() + HOUR)  # Its epoch may expire at once.
 
     @event
     def damaged_pack(self):
