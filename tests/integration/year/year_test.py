@@ -37,8 +37,8 @@ class Year:
     def __init__(self, host, seed):
         self.host, self.record = host, Record()
         self.checks = Checks(host, self.record)
-        self.promises = Promises(host, private=["/year", " year\0", "year_test", "change-", "attempt-", "leak-",
-                                                "chatty", "victim"])
+        self.promises = Promises(host, private=["/year", " year\0", "year_test", "attempt-", "leak-", "chatty",
+                                                "victim", *(f"change-{digit}" for digit in range(10))])
         # Choices that depend on the daemon's timing have their own generator, so that a seed always
         # gives the same events.
         self.random, self.sampler = random.Random(seed), random.Random(seed)
