@@ -197,6 +197,9 @@ class Life:
             name = number % 2 if self.random.random() < 0.97 else 2
             self.write(f"{guest.home}/data/n{name}", guest, seq=first + number)
         assert self.host.status()["seq"] == self.steps[-1].seq, "each write has one sequence number"
+        # On a busy machine, the writes are too slow to be squashed, and their commits use up the guest's quota.
+        self.host.sync()
+        self.flooders.update({guest.domid} & set(self.host.status()["history_over_quota_domains"]["domids"]))
         self.write()
         yield
 
