@@ -42,8 +42,11 @@ class Mutant:
     end: int
     replacement: str
 
+    def lines(self):
+        return range(self.source.count("\n", 0, self.start) + 1, self.source.count("\n", 0, self.end) + 2)
+
     def place(self):
-        return f"{self.file}:{self.source.count(chr(10), 0, self.start) + 1}"
+        return f"{self.file}:{self.lines()[0]}"
 
     def change(self):
         old, new = (" ".join(text.split())[:60] for text in (self.source[self.start:self.end], self.replacement))

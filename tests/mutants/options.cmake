@@ -11,6 +11,12 @@ function(vxs_set_mutant_options)
   set_property(TARGET ${VXS_MUTATED}
     APPEND PROPERTY COMPILE_OPTIONS -O1 -fPIC -fsemantic-interposition)
 
+  # Only the baseline links the library that maps these counters to a file. %c keeps the counts of a
+  # process that is killed, and %m shares a file between the runs of a program.
+  set_property(TARGET ${VXS_MUTATED} APPEND PROPERTY COMPILE_OPTIONS
+    -fprofile-instr-generate=/dev/shm/profiles/%c%m -fcoverage-mapping
+    "SHELL:-mllvm -runtime-counter-relocation")
+
   # The tests spend most of their remaining time in these libraries.
   set(hot vxs_base vxs_fuzz_core vxs_fuzz_model vxs_journal vxs_test_oracle)
   set_property(TARGET ${hot} APPEND PROPERTY COMPILE_OPTIONS -O1)

@@ -13,7 +13,6 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -21,9 +20,10 @@ PRODUCTS = ("daemon/vxenstored", "daemon/vxenstored-history", "tools/vxs", "repl
 SCRIPT_TARGETS = ("simulated_host", "vxs")
 MEMORY_LIMIT = 2 << 30
 ENVIRONMENT = {"VXS_QUICK": "1", "GTEST_BREAK_ON_FAILURE": "1", "RC_PARAMS": "seed=1 noshrink=1"}
-# No process or file in /dev/shm outlives a test. The shell reaps orphans.
+# No process or file in /dev/shm outlives a test. The shell reaps orphans. See options.cmake for the profiles.
 ISOLATE = ["setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--kill-child", "--mount-proc",
-           "sh", "-c", 'mount -t tmpfs tmpfs /dev/shm && "$@"; exit', "-"]
+           "sh", "-c", 'mount -t tmpfs tmpfs /dev/shm && mount --mkdir --bind "$0" /dev/shm/profiles && "$@"; exit']
+PROFILE_OPTIONS = re.compile(r" (-fprofile-instr-generate=\S+|-fcoverage-mapping|-mllvm -runtime-counter-relocation)")
 
 
 class Failure(Exception):
@@ -44,6 +44,10 @@ class Test:
     products: tuple  # those of PRODUCTS that it starts
     cpu: float = 150  # the seconds that it takes without a mutant
     elapsed: float = 300
+    unused_lines: dict = dataclasses.field(default_factory=dict)  # for each file, those that it does not execute
+
+    def reaches(self, file, lines):
+        return file.startswith(self.scope) and not set(lines) <= set(self.unused_lines.get(file, ()))
 
     def failed_part(self, output):
         """Returns a test of only the case or the input at which the output ends."""
@@ -84,9 +88,8 @@ class Workspace:
         if "pool_basics_test" in scopes and not shutil.which("etcd"):
             raise Failure("cannot find etcd, without which the tests of the pool would be skipped")
         self.ninja(f"-j{jobs}", *scopes, *area.targets.values(), *(SCRIPT_TARGETS if scripts else ()))
-        self.tests = self._measure(test for test in self._list_tests(scopes, scripts, labels)
-                                   if re.search(only, test.name)
-                                   and (programs or not re.fullmatch(area.slow, test.name)))
+        self.tests = [test for test in self._list_tests(scopes, scripts, labels)
+                      if re.search(only, test.name) and (programs or not re.fullmatch(area.slow, test.name))]
 
     def call(self, *command, cwd=None):
         process = subprocess.run(command, cwd=cwd, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
@@ -100,6 +103,12 @@ class Workspace:
     @functools.cache
     def commands(self, target):
         return self.ninja("-t", "commands", target).splitlines()
+
+    @functools.cache
+    def llvm_tool(self, name):
+        """Returns the version that belongs to the compiler."""
+        compiler = re.search(r"\S*clang\+\+\S*", self.commands("vxs")[-1])[0]
+        return Path(compiler).resolve().with_name(name)
 
     def _fast_programs(self):
         targets = self.ninja("-t", "targets", "all")
@@ -143,33 +152,14 @@ class Workspace:
         own = [] if Path(test.command[0]).is_absolute() else [test.command[0]]
         return list(filter(has_target, test.products)) or list(filter(has_target, own))
 
-    def _measure(self, tests):
-        """Runs each test without a mutant, unless it has already passed with the same files."""
-        path = self.directory / "baseline.json"
-        passed = json.loads(path.read_text()) if path.exists() else {}
-        measured = []
-        for test in tests:
-            files = [self.objects / name for name in (*test.command, *test.products)]
-            stamp = [file.stat().st_mtime_ns for file in files if os.path.exists(file)]
-            if passed.get(test.name, [None])[0] != stamp:
-                cpu, start = cpu_seconds(), time.monotonic()
-                if failure := self.run(test, self.objects):
-                    raise Failure(f"{test.name} fails without a mutant ({failure}): see {self.objects / 'test.log'}")
-                passed[test.name] = stamp, cpu_seconds() - cpu, time.monotonic() - start
-                path.write_text(json.dumps(passed))
-            measured.append(dataclasses.replace(test, cpu=passed[test.name][1], elapsed=passed[test.name][2]))
-        if not measured:
-            raise Failure("cannot find a matching test")
-        return measured
-
-    def run(self, test, build):
+    def run(self, test, build, profiles=None):
         """Returns how the test failed, or "". The output is in test.log in `build`."""
         limits = ["prlimit", "--core=0", f"--data={MEMORY_LIMIT}", f"--cpu={round(2 + 4 * test.cpu)}:"]
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("VXS_")}
         with tempfile.TemporaryDirectory() as scratch, (build / "test.log").open("w") as log:
             os.chmod(scratch, 0o1777)
             variables = test.environment | ENVIRONMENT | {"VXS_BUILD_DIR": str(build), "TMPDIR": scratch}
-            command = [*ISOLATE, *limits, build / test.command[0], *test.command[1:]]
+            command = [*ISOLATE, profiles or scratch, *limits, build / test.command[0], *test.command[1:]]
             seconds = 10 + 8 * test.cpu + 3 * max(0, test.elapsed - test.cpu)
             try:
                 status = subprocess.run(command, cwd=scratch, env=inherited | variables, timeout=seconds,
@@ -181,7 +171,8 @@ class Workspace:
     @functools.cache
     def compiler(self, library):
         """Returns the command that compiles a file of the library, with all its headers precompiled."""
-        words = shlex.split(next(line for line in self.commands(library) if f"/{library}.dir/Unity/" in line))
+        line = next(line for line in self.commands(library) if f"/{library}.dir/Unity/" in line)
+        words = shlex.split(PROFILE_OPTIONS.sub("", line))
         first = next(index for index, word in enumerate(words) if "clang++" in word)
         command = [*words[first:words.index("-MD")], "-Werror=return-type", "-Werror=uninitialized"]
         header, precompiled = self.directory / f"{library}.hh", self.directory / f"{library}.pch"
@@ -189,9 +180,11 @@ class Workspace:
         sources = [Path(name).read_text() for name in re.findall(r'#include "(.*)"', unit.read_text())]
         includes = dict.fromkeys(re.findall(r'^#include (?!.*\.inc").*\n', "".join(sources), re.MULTILINE))
         built = (self.objects / words[words.index("-o") + 1]).stat().st_mtime
-        if not precompiled.exists() or precompiled.stat().st_mtime < built:
-            header.write_text("".join(includes))
-            self.call(*command, "-fpch-instantiate-templates", "-x", "c++-header", header, "-o", precompiled)
+        with unit.open() as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)  # Another tester may need the same headers.
+            if not precompiled.exists() or precompiled.stat().st_mtime < built:
+                header.write_text("".join(includes))
+                self.call(*command, "-fpch-instantiate-templates", "-x", "c++-header", header, "-o", precompiled)
         return [*command, "-include-pch", precompiled]
 
 
@@ -228,13 +221,19 @@ class Variant:
             os.link(self.workspace.objects / program, self.build / program)
         shutil.rmtree(self.build / "tests/aged-store", ignore_errors=True)
 
-    def _link(self, program):
+    def _link(self, program, addition):
         words = shlex.split(self.workspace.commands(program)[-1].split(" && ")[1])
         # The linker would otherwise write through the hard link, into the workspace's build.
         (self.build / program).unlink()
         options = ["-Wl,-z,muldefs", *["-Wl,--no-fork"] * ("-fuse-ld=mold" in words)]
-        self.workspace.call(words[0], "replaced.o", *words[1:], *options, cwd=self.build)
+        self.workspace.call(words[0], addition, *words[1:], *options, cwd=self.build)
         self._linked.add(program)
+
+    def enable_profiles(self, test):
+        """Adds the library that writes the counters to a file."""
+        own = [] if Path(test.command[0]).is_absolute() else [test.command[0]]
+        for program in {*test.products, *own} - self._linked:
+            self._link(program, "-fprofile-instr-generate")
 
     def run(self, test):
         """Returns how the test failed, or ""."""
@@ -242,7 +241,7 @@ class Variant:
         if not programs:
             return ""
         for program in set(programs) - self._linked:
-            self._link(program)
+            self._link(program, "replaced.o")
         return self.workspace.run(test, self.build)
 
     def output(self):
