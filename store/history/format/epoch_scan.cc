@@ -16,18 +16,22 @@ namespace {
 
 /// Returns the objects of a pack that may be commits. A corrupt index lists none.
 Result<std::vector<ObjectId>> list_possible_commits(Env& env, const std::string& stem) {
-  const auto index = env.read_file(stem + ".idx");
-  if (!index && index.error().code != EIO) return tl::unexpected(index.error());
-  const auto entries = index ? parse_pack_index(*index) : std::nullopt;
-  std::vector<ObjectId> ids;
-  if (!entries) return ids;
+  std::vector<ObjectId> all, ids;
+  const auto entries = read_pack_order(env, stem).and_then([&](auto order) {
+    return visit_packed_ids(env, stem, [&](const ObjectId& id) { all.push_back(id); }).map([&] {
+      return std::move(order);
+    });
+  });
+  if (!entries && entries.error().kind != Error::Kind::kDamaged && entries.error().code != EIO)
+    return tl::unexpected(entries.error());
+  if (!entries || entries->size() != all.size()) return ids;
   // Git's own packs have further kinds of entries.
   const bool is_foreign = parse_epoch_file(stem.substr(stem.rfind('/') + 1)).epoch == 0;
   const auto file = VXS_TRY(env.open_file(stem + ".pack", false));
   constexpr std::size_t kHeaderBytes = 32;
   std::string bytes;
   std::vector<std::uint64_t> offsets;
-  for (const PackEntry& entry : *entries) {
+  for (const PackedObject& entry : *entries) {
     const auto header =
         file->read_at(entry.offset, kHeaderBytes, bytes) ? parse_entry_header(bytes) : std::nullopt;
     const bool is_commit =
@@ -35,7 +39,7 @@ Result<std::vector<ObjectId>> list_possible_commits(Env& env, const std::string&
                        ? std::ranges::binary_search(offsets, entry.offset - header->distance)
                        : header->type == static_cast<unsigned>(ObjectType::kCommit));
     if (!is_commit && !is_foreign) continue;
-    ids.push_back(entry.id);
+    ids.push_back(all[entry.position]);
     offsets.push_back(entry.offset);
   }
   return ids;

@@ -71,32 +71,31 @@ Result<void> visit_packed_ids(Env& env, const std::string& stem,
   return {};
 }
 
-std::optional<std::vector<PackEntry>> parse_pack_index(std::string_view index) {
+Result<std::vector<PackedObject>> read_pack_order(Env& env, const std::string& stem) {
   using namespace std::string_view_literals;
   constexpr std::uint32_t kLargeOffset = 0x80000000U;
-  if (index.size() < kIndexIdsStart + 2 * ObjectId::kSize ||
-      !index.starts_with("\377tOc\0\0\0\2"sv)) {
-    return std::nullopt;
-  }
-  const std::size_t count = be32(index, kIndexIdsStart - 4);
-  const std::size_t crcs = kIndexIdsStart + count * ObjectId::kSize;
-  const std::size_t offsets = crcs + count * 4;
-  const std::size_t large_offsets = offsets + count * 4;
-  if (index.size() < large_offsets + 2 * ObjectId::kSize) return std::nullopt;
-  std::vector<PackEntry> entries(count);
+  const auto malformed = [&] { return damaged("cannot parse " + stem + ".idx"); };
+  const auto file = VXS_TRY(env.open_file(stem + ".idx", false));
+  const std::uint64_t size = VXS_TRY(file->size());
+  std::string bytes;
+  VXS_TRY(file->read_at(0, kIndexIdsStart, bytes));
+  if (bytes.size() < kIndexIdsStart || !bytes.starts_with("\377tOc\0\0\0\2"sv)) return malformed();
+  const std::size_t count = be32(bytes, kIndexIdsStart - 4);
+  // The IDs and their CRCs precede the two tables of offsets, and two checksums follow them.
+  const std::uint64_t tables = kIndexIdsStart + count * (ObjectId::kSize + 4);
+  if (size < tables + 4 * count + 2 * ObjectId::kSize) return malformed();
+  VXS_TRY(file->read_at(tables, size - tables - 2 * ObjectId::kSize, bytes));
+  if (bytes.size() < 4 * count) return malformed();
+  std::vector<PackedObject> objects(count);
   for (std::size_t i = 0; i < count; ++i) {
-    PackEntry& entry = entries[i];
-    entry.id =
-        ObjectId::from_raw(index.substr(kIndexIdsStart + i * ObjectId::kSize, ObjectId::kSize));
-    entry.crc = be32(index, crcs + 4 * i);
-    entry.offset = be32(index, offsets + 4 * i);
-    if (entry.offset < kLargeOffset) continue;
-    const std::size_t pos = large_offsets + 8 * (entry.offset - kLargeOffset);
-    if (pos + 8 + 2 * ObjectId::kSize > index.size()) return std::nullopt;
-    entry.offset = be64(index, pos);
+    objects[i] = {be32(bytes, 4 * i), static_cast<std::uint32_t>(i)};
+    if (objects[i].offset < kLargeOffset) continue;
+    const std::size_t large = 4 * count + 8 * (objects[i].offset - kLargeOffset);
+    if (large + 8 > bytes.size()) return malformed();
+    objects[i].offset = be64(bytes, large);
   }
-  std::ranges::sort(entries, {}, &PackEntry::offset);
-  return entries;
+  std::ranges::sort(objects, {}, &PackedObject::offset);
+  return objects;
 }
 
 std::optional<EntryHeader> parse_entry_header(std::string_view entry) noexcept {

@@ -1,5 +1,4 @@
-// Parses the index and entry headers of a pack written by vxenstored, so that its entries can be
-// copied during compaction, and verifies packs.
+// Reads the index and the entry headers of a pack written by vxenstored, and verifies packs.
 #pragma once
 
 #include <cstdint>
@@ -16,9 +15,12 @@
 
 namespace vxs::store {
 
-/// Parses a version 2 pack index and returns its entries sorted by offset. Returns nullopt if the
-/// index is malformed.
-[[nodiscard]] std::optional<std::vector<PackEntry>> parse_pack_index(std::string_view index);
+struct PackedObject {
+  std::uint64_t offset = 0;
+  std::uint32_t position = 0;  ///< in the order of visit_packed_ids()
+};
+/// Lists the objects in `<stem>.idx`, sorted by offset. Errors: kDamaged, kIo.
+[[nodiscard]] Result<std::vector<PackedObject>> read_pack_order(Env& env, const std::string& stem);
 
 /// Verifies the checksums of `<stem>.pack` and `<stem>.idx`, which cover every byte of both files,
 /// and that the files belong together. Uses a fixed amount of memory. Errors: kDamaged, kIo.

@@ -10,7 +10,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <set>
 #include <span>
 #include <string>
@@ -61,7 +60,6 @@ class SecretScanner {
   Redaction redaction_;
   std::map<EpochNumber, EpochResult> results_;
   std::vector<ObjectId> clean_trees_;  // The last one of each thread.
-  std::mutex listing_mutex_;           // Listing a pack briefly needs up to 80 MiB.
 };
 
 }  // namespace vxs::store::reader
