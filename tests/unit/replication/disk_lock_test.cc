@@ -3,6 +3,8 @@
 
 #include <gmock/gmock.h>
 
+#include "replication/locks/lock_store.hh"
+
 namespace vxs::replication {
 namespace {
 
@@ -21,6 +23,19 @@ TEST(DiskLockRule, LockBelongsToOneHost) {
   EXPECT_EQ(blocker({}, holder_on("a"), false), "");
   EXPECT_EQ(blocker({holder_on("a")}, holder_on("a", "u2"), false), "");
   EXPECT_EQ(blocker({holder_on("a")}, holder_on("b", "u2"), false), "a");
+}
+
+// After a restore, one of these servers may belong to the other cluster.
+TEST(DiskLockRule, AsksEveryMachineThatRunsEtcd) {
+  LockView view;
+  view.voters = {{.name = "voter", .urls = {"https://voter:2379"}}};
+  view.machines = {{.name = "server", .address = "192.0.2.1:7000", .runs_etcd = true},
+                   {.name = "client", .address = "192.0.2.2:7000"},
+                   {.name = "invalid", .runs_etcd = true},
+                   {.name = "simulated", .address = "127.0.0.1:7000", .runs_etcd = true}};
+  std::vector<std::string> urls;
+  for (const EtcdMember& server : etcd_machines(view)) urls.push_back(server.urls.at(0));
+  EXPECT_THAT(urls, testing::ElementsAre("https://voter:2379", "https://192.0.2.1:2379"));
 }
 
 TEST(DiskLockRule, SameNameAndUuidDoNotMakeAReceiver) {

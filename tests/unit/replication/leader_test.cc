@@ -11,6 +11,7 @@
 #include "replication/ha/bootstrap.hh"
 #include "replication/ha/recovery.hh"
 #include "replication/pool/agent.hh"
+#include "store/state/seq_jump.hh"
 #include "tests/support/replication/fake_etcd.hh"
 #include "tests/support/replication/journal_builder.hh"
 #include "tests/support/replication/linearizable.hh"
@@ -268,6 +269,59 @@ TEST_F(LeaderTest, Bug_BootstrapUsesHigherTermThanHostHasSeen) {
   EXPECT_EQ(a_.leader->lease().seq, 2u);
 }
 
+TEST_F(LeaderTest, BootstrapReplacesOnlyTheNamedTermOfAStoppedStore) {
+  b_.journal.begin_segment(1, 21);
+  b_.journal.append(1, "replacement");
+  Bootstrap unnamed(b_.env, b_.options(), 1), misnamed(b_.env, b_.options(), 1, 2);
+  for (Bootstrap* const bootstrap : {&unnamed, &misnamed})
+    EXPECT_THAT(b_.run(*bootstrap, kTtl).value_or(""), HasSubstr("(host a, #2): use --replace 1"));
+
+  Bootstrap while_serving(b_.env, b_.options(), 1, 1);
+  EXPECT_EQ(b_.run(while_serving, kTtl / 2), std::nullopt);
+  run({&a_}, kTtl / 2);
+  EXPECT_THAT(b_.run(while_serving, kTtl).value_or(""), HasSubstr("a is serving store 's'"));
+  EXPECT_TRUE(etcd_has("two"));
+  EXPECT_FALSE(etcd_has("replacement"));
+
+  const Lineage before = state().lineage;
+  Bootstrap after_stop(b_.env, b_.options(), 1, 1);
+  EXPECT_EQ(b_.run(after_stop, 2 * kTtl), "exited");
+  EXPECT_FALSE(etcd_has("two"));
+  EXPECT_TRUE(etcd_has("replacement"));
+  EXPECT_EQ(state().key->state, State::kResigned);
+  EXPECT_EQ(state().lineage.generation, before.generation + 1);
+  EXPECT_EQ(state().lineage.min_seq, 2 + store::kSeqJump);
+}
+
+TEST_F(LeaderTest, JournalWhoseStoreIsMissingIsEvidenceOfALoss) {
+  wipe_store();
+  a_.leader.reset();  // Its state directory is lost too.
+  a_.leader_marker.reset();
+  a_.start();
+  run({&a_}, kTtl);
+  EXPECT_FALSE(a_.leader->is_active());
+  EXPECT_EQ(state().key->state, State::kRecovering);
+}
+
+TEST_F(LeaderTest, UnreadableJournalAcknowledgesNothingAndSoonEndsTheTerm) {
+  const auto append_unreadable = [&](Seq seq) {
+    a_.journal.append(seq, "value");
+    a_.env.fail(store::test::kRead, 1, EIO, true);
+    a_.leader->wake();
+    run({&a_}, 3 * kTtl);
+    EXPECT_TRUE(a_.leader->is_active());
+    EXPECT_EQ(a_.leader->lease().seq, seq - 1);
+  };
+  append_unreadable(3);
+  a_.env.clear_faults();
+  run({&a_}, kTtl);
+  EXPECT_EQ(a_.leader->lease().seq, 3U);
+  append_unreadable(4);
+  run({&a_}, 3 * kTtl / 2);
+  EXPECT_FALSE(a_.leader->is_active());
+  EXPECT_THAT(a_.step_down_reason, HasSubstr("Input/output error"));
+}
+
 // Regression test: if a standby had a shorter `ttl` than the leader, it failed over while the
 // leader was healthy.
 TEST_F(LeaderTest, Bug_CandidateHonoursLongerTtlOfLeader) {
@@ -492,6 +546,21 @@ TEST(LineageTest, KeepsNewestTermsAndRoundTrips) {
   for (const char* bad : {"", "generation=x", "generation=1 terms=1:a", "generation=1 terms=,,"}) {
     EXPECT_EQ(parse_lineage(bad), std::nullopt) << bad;
   }
+}
+
+TEST(LineageTest, NamesExactlyTheWritesThatARecoveryDiscards) {
+  const Lineage witnessed{.terms = {{1, "a", 5}, {2, "b", 9}}};
+  const auto discarded = [&](std::uint64_t generation, std::vector<Lineage::Term> terms) {
+    return describe_discarded(witnessed, {.generation = generation, .terms = std::move(terms)});
+  };
+  EXPECT_EQ(discarded(0, {{1, "a", 5}}), "");
+  EXPECT_EQ(discarded(1, {{1, "a", 5}, {2, "b", 9}, {3, "c", 9}}), "");
+  EXPECT_THAT(discarded(1, {{1, "a", 5}, {2, "b", 8}}), HasSubstr("#9 to at least #9 of term 2"));
+  EXPECT_THAT(discarded(1, {{1, "a", 7}, {2, "other", 20}}), HasSubstr("from #6 to"));
+  EXPECT_THAT(discarded(1, {{1, "other", 20}}), HasSubstr("cannot tell"));
+  EXPECT_EQ(describe_discarded({.terms = {{1, "a", 5}, {2, "b", 5}}},
+                               {.generation = 1, .terms = {{1, "a", 5}}}),
+            "");
 }
 
 // --- Leaders that cannot serve

@@ -209,6 +209,28 @@ TEST_F(ProxySessionTest, LostTransactionDoesNotAliasNewOne) {
   EXPECT_EQ(to_daemon(), "");
 }
 
+TEST_F(ProxySessionTest, ResetEndsWatchesAndTransactionsOnLaterDaemonsToo) {
+  start_transaction_with_write();
+  add_watch(true);
+  request(MessageType::kResetWatches, 0, "");
+  serve("RESET_WATCHES 0 ", MessageType::kResetWatches, "OK");
+  lose_connection();
+  attach();
+  EXPECT_EQ(to_daemon(), "");
+  request(MessageType::kWrite, 1, "/b v");
+  EXPECT_EQ(to_client(), "RESET_WATCHES 0 OK");
+  EXPECT_THAT(to_daemon(), testing::StartsWith("WRITE "));
+}
+
+TEST_F(ProxySessionTest, UnrequestedReplyNeverReachesTheClient) {
+  reply(MessageType::kRead, "v");
+  EXPECT_EQ(to_client(), "");
+  request(MessageType::kRead, 0, "/a");
+  EXPECT_EQ(to_daemon(), "");
+  attach();
+  EXPECT_EQ(to_daemon(), "READ 0 /a");
+}
+
 TEST_F(ProxySessionTest, InterruptedCommitIsNotReportedAsConflict) {
   start_transaction_with_write();
   request(MessageType::kTransactionEnd, 1, "T");

@@ -337,6 +337,27 @@ TEST_F(VxsVmTest, LogSelectsBothEndsOfADeviceAndItsErrors) {
   EXPECT_THAT(vxs({"log", "9"}).err, HasSubstr("of dom9; for those up to #9, use ..9"));
 }
 
+TEST_F(VxsVmTest, LogFindsADriverDomainEvenIfACommitListsTooFewRequests) {
+  const auto perms = scenario.perms({{0, protocol::Access::kNone, 0}});
+  const std::string listed = "/local/domain/8/backend/vif/2/1";
+  const std::string unlisted = "/local/domain/9/backend/vif/2/0";
+  scenario.write(listed, "");                           // 12
+  scenario.write("/local/domain/9/backend/vif/2", "");  // 13
+  scenario.write("/filler", "");                        // 14
+  std::vector<OwnedChange> changes;
+  for (int i = 0; i < 100; ++i)
+    changes.push_back({ChangeKind::kCreate, "/filler/" + std::to_string(i), "", perms, false});
+  changes.push_back({ChangeKind::kCreate, unlisted, "", perms, false});
+  changes.push_back(
+      {ChangeKind::kCreate, "/local/domain/2/device/vif/0/backend", unlisted, perms, false});
+  scenario.commit(changes, CommitKind::kTransaction);            // 15
+  scenario.write(unlisted + "/state", "4", 9);                   // 16
+  scenario.write(listed + "/state", "4", 8);                     // 17
+  scenario.write("/local/domain/9/backend/vif/1/0/state", "4");  // 18
+  flush();
+  EXPECT_THAT(seqs({"web1", "-n", "3"}), ElementsAre(17, 16, 15));
+}
+
 TEST_F(VxsVmTest, ByAcceptsEveryPrintedAuthorAndTopAgreesWithLog) {
   set_origin(scenario.write("/a", "1"), "a@b [\tc]", 5);
   OwnedRecord& remote = scenario.write("/a", "2");

@@ -150,9 +150,9 @@ TEST_F(RevisionTest, AcceptsDayNamesZonesAndDatesOfOtherTools) {
   EXPECT_EQ(parse_time("today UTC"), midnight + 3'600);
   EXPECT_EQ(parse_time("yesterday"), midnight - 86'400);
   EXPECT_EQ(parse_time("yesterday 23:13:20"), kNow - 86'400);
-  for (const char* time :
-       {"22:13:20 UTC", "2023-11-14t22:13:20z", "2023-11-14 23:13:20 +0100",
-        "Tue 2023-11-14 22:13:20 UTC", "Tue Nov 14 20:13:20 2023 -0200", "Nov 14 23:13:20"}) {
+  for (const char* time : {"22:13:20 UTC", "2023-11-14t22:13:20z", "2023-11-14 23:13:20 +0100",
+                           "Tue 2023-11-14 22:13:20 UTC", "Tue Nov 14 20:13:20 2023 -0200",
+                           "Nov 14 23:13:20", "20231114T22:13:20Z"}) {
     EXPECT_EQ(parse_time(time), kNow) << time;
   }
   EXPECT_EQ(parse_simple_revision("2023-11-14T22:13:20.000012999Z", kNow).value().from_us,
@@ -160,6 +160,21 @@ TEST_F(RevisionTest, AcceptsDayNamesZonesAndDatesOfOtherTools) {
   const std::time_t first_of_month = parse_time("2023-11-01 12:00");
   EXPECT_EQ(parse_simple_revision("yesterday", first_of_month).value().from_us,
             parse_time("2023-10-31") * 1'000'000);
+}
+
+TEST_F(RevisionTest, SyslogDateIsTheLatestThatIsNotInTheFuture) {
+  EXPECT_EQ(parse_time("Nov 15 23:13:20"), kNow + 86'400);  // from another time zone
+  EXPECT_EQ(parse_time("Nov 17 12:00:00"), parse_time("2022-11-17 12:00"));
+  EXPECT_EQ(parse_time("Jan 02 12:00:00"), parse_time("2023-01-02 12:00"));
+}
+
+TEST_F(RevisionTest, RecognisesATimeThatWasTypedAsANumber) {
+  EXPECT_EQ(time_resembled_by("1700000000"), "@1700000000");
+  EXPECT_EQ(time_resembled_by("20231114"), "2023-11-14");
+  EXPECT_EQ(time_resembled_by("202311142213"), "2023-11-14T22:13");
+  EXPECT_EQ(time_resembled_by("20231114221320"), "2023-11-14T22:13:20");
+  for (const char* other : {"20231314", "2023111", "19991114", "2700000000", "2023111x"})
+    EXPECT_EQ(time_resembled_by(other), std::nullopt) << other;
 }
 
 }  // namespace
