@@ -82,7 +82,7 @@ class Promises:
         """REQUIRES: the history has caught up after probe()."""
         consistently(self.host, self.redacted_values_never_return, self.history_has_the_present_store,
                      self.other_users_cannot_read_the_history, self.report_has_no_private_text,
-                     self.export_has_the_present_store)
+                     self.export_has_the_present_store, self.status_describes_the_files)
         self.reported_seq = self.host.status()["seq"]
 
     def redacted_values_never_return(self):
@@ -118,6 +118,12 @@ class Promises:
         stream = file.read_bytes().decode("latin-1")
         assert all(f"{path}\0SECRET-T" in stream for path in self.redacted_paths), "the export lacks a value"
         assert not file.stat().st_mode & (stat.S_IRWXG | stat.S_IRWXO), "the export is open to other users"
+
+    def status_describes_the_files(self):
+        """vxs-json(5). Superseded packs stay on the disk for a while."""
+        status = self.host.status()
+        assert status["history_repository"] == str(self.host.history), status
+        assert 0 < status["history_packs"] <= len(list(self.host.history.glob("objects/pack/*.pack"))), status
 
     def other_users_cannot_read_the_history(self):
         assert not self.host.history.stat().st_mode & stat.S_IRWXO, "the history is open to all users"

@@ -319,7 +319,10 @@ TEST_F(LeaderTest, UnreadableJournalAcknowledgesNothingAndSoonEndsTheTerm) {
   append_unreadable(4);
   run({&a_}, 3 * kTtl / 2);
   EXPECT_FALSE(a_.leader->is_active());
-  EXPECT_THAT(a_.step_down_reason, HasSubstr("Input/output error"));
+  EXPECT_EQ(state().key->seq, 3U);
+  b_.start();
+  run({&b_}, kTtl / 10);
+  EXPECT_TRUE(b_.leader->is_active());
 }
 
 // Regression test: if a standby had a shorter `ttl` than the leader, it failed over while the
