@@ -19,13 +19,13 @@ function(vxs_test_labels variable test tier)
     update_integration_test.LibraryUpgrade xenopsd_test
     # The maintenance of the history, and its copies.
     "follow_(crashes|faults|following|random)"
-    "history_integration_test.(History(DamageTest|Faults|OverQuotaTest|SizeTest)|PackCompactionTest)"
+    "history_integration_test.(HistorySizeTest|PackCompactionTest)"
     history_followers history_limits_test
     "history_power_cut_test.(Losses/HistoryPowerCut|HistoryExpirySoak)"
     # The details of vxs, and the sweeps over all recordings.
     "recordings(_announcements|_boundary|_durations|_excerpts|_hints|_report)?"
-    archive_periods backup git_as_owner ingest_integration_test json_schema missing_history promtool_checks races_recording
-    long_command report_scale source_choice vxs_integration_test xen_tables)
+    archive_periods git_as_owner ingest_integration_test json_schema long_command missing_history
+    promtool_checks races_recording report_scale source_choice vxs_integration_test xen_tables)
   set(labels ${tier} ${ARGN})
   if(tier MATCHES "^(unit|integration|crash|lint)$" AND NOT "${test}." MATCHES "^(${omitted})[.]")
     list(APPEND labels default)

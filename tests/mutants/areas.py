@@ -64,6 +64,7 @@ DATA = Area(
         "unit/daemon/history/*": "daemon/history",
         "integration/daemon/history/*": ("store/journal", *HISTORY),
         "crash/app_crash_test": ("store/journal", "daemon/history"),
+        "*/vxs_data_test": ("store", "daemon", "tools"),
         "*/replication_test": "replication",
         "*/replication_integration_test": "replication/ha",
         "*/pool_basics_test": "replication",
@@ -80,6 +81,11 @@ DATA = Area(
         "provisioning_secrets": ("store/history", "tools"),
         "report_file": ("store/history/format", "store/history/reader", "tools"),
         "saved_history": ("store/history", COMMANDS),
+        "backup": HISTORY,
+        "ha_history_withdrawn": ("daemon/history", "replication/ha", COMMANDS),
+        "released_samples": ("store", "daemon", "tools"),
+        **dict.fromkeys(("clone_cache", "other_host", "races_plain", "races_random", "races_refusals",
+                         "recordings_causes", "saved_files", "unrecorded_start"), "store/history/reader"),
     },
     labels=frozenset({"default", "pool"}))
 

@@ -17,7 +17,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 PRODUCTS = ("daemon/vxenstored", "daemon/vxenstored-history", "tools/vxs", "replication/vxenstored-replicate")
-SCRIPT_TARGETS = ("simulated_host", "vxs")
+SCRIPT_TARGETS = ("simulated_host", "vxs", "vxenstored-copy", "vxenstored-replicate")
 MEMORY_LIMIT = 2 << 30
 ENVIRONMENT = {"VXS_QUICK": "1", "GTEST_BREAK_ON_FAILURE": "1", "RC_PARAMS": "seed=1 noshrink=1"}
 # No process or file in /dev/shm outlives a test. The shell reaps orphans. See options.cmake for the profiles.

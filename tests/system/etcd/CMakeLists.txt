@@ -51,11 +51,15 @@ endforeach()
 
 # The history of the HA store across failovers.
 foreach(case pins long_journal expiry new_member no_longer_reaches was_away in_memory backup
-    clients_record unreachable hung_worker withdrawn damaged_records)
+    clients_record unreachable hung_worker damaged_records)
   vxs_add_test(ha_history_${case}
     PYTHON ha_history_test.py -k ${case}
     RUNS simulated_host vxenstored-replicate)
 endforeach()
+vxs_add_test(ha_history_withdrawn
+  PYTHON ha_history_test.py -k withdrawn
+  RUNS simulated_host vxenstored-copy vxenstored-replicate
+  LABELS pool)
 
 # The copies of the hosts' histories.
 foreach(case dead_host absent_holder reinstallation size_limit full_disk membership hung_transfer

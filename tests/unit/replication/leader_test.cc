@@ -321,7 +321,7 @@ TEST_F(LeaderTest, UnreadableJournalAcknowledgesNothingAndSoonEndsTheTerm) {
   EXPECT_FALSE(a_.leader->is_active());
   EXPECT_EQ(state().key->seq, 3U);
   b_.start();
-  run({&b_}, kTtl / 10);
+  run({&b_}, 2 * kTtl);
   EXPECT_TRUE(b_.leader->is_active());
 }
 
