@@ -5,6 +5,7 @@ vxs_library(vxs_replication
     pool/key_poller.cc
     pool/leader_key.cc
     pool/lineage.cc
+    pool/lineage_file.cc
     pool/members.cc
     pool/os.cc
     pool/replicator.cc
@@ -43,6 +44,8 @@ vxs_library(vxs_replication
     ha/journal/upload_planner.cc
     ha/proxy/proxy.cc
     ha/proxy/proxy_session.cc
+    ha/lease/daemon_watchdog.cc
+    ha/lease/lease_socket.cc
     ha/bootstrap.cc
     ha/ha_keys.cc
     ha/history_reports.cc
@@ -104,14 +107,11 @@ vxs_executable(vxenstored-replicate
   SOURCES
     copies/service/copy_service.cc
     copies/service/query_socket.cc
-    ha/service/daemon_watchdog.cc
     ha/service/forwarder.cc
     ha/service/ha_copy.cc
     ha/service/ha_directories.cc
     ha/service/ha_history.cc
     ha/service/leader_marker.cc
-    ha/service/lease_socket.cc
-    ha/service/lineage_file.cc
     app/agent_command.cc
     app/command_line.cc
     app/commands.cc

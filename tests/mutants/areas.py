@@ -56,6 +56,7 @@ DATA = Area(
         "tools/vxs/report": "vxs_report",
         "replication/ha": "vxs_replication",
         "replication/ha/service": "vxenstored-replicate",
+        "replication/pool/lineage_file.cc": "vxs_replication",
         "replication/locks": "vxs_replication",
     },
     programs={
@@ -81,6 +82,7 @@ DATA = Area(
         "provisioning_secrets": ("store/history", "tools"),
         "report_file": ("store/history/format", "store/history/reader", "tools"),
         "saved_history": ("store/history", COMMANDS),
+        "command_refusals": ("store/history/retention", "tools"),
         "backup": HISTORY,
         "ha_history_withdrawn": ("daemon/history", "replication/ha", COMMANDS),
         "released_samples": ("store", "daemon", "tools"),

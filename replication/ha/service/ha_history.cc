@@ -7,8 +7,8 @@
 #include <thread>
 #include <utility>
 
+#include "replication/ha/lease/lease_socket.hh"
 #include "replication/ha/service/ha_directories.hh"
-#include "replication/ha/service/lease_socket.hh"
 #include "replication/pool/os.hh"
 
 namespace vxs::replication {

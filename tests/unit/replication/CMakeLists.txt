@@ -4,6 +4,7 @@ vxs_test(replication_test
     disk_identity_test.cc
     disk_lock_test.cc
     copies_test.cc
+    ha_service_test.cc
     history_age_test.cc
     host_locks_test.cc
     upload_planner_test.cc

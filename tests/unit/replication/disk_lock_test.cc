@@ -38,6 +38,15 @@ TEST(DiskLockRule, AsksEveryMachineThatRunsEtcd) {
   EXPECT_THAT(urls, testing::ElementsAre("https://voter:2379", "https://192.0.2.1:2379"));
 }
 
+TEST(DiskLockRule, UnknownMachineRejoinsByHandOnlyIfAllOthersDid) {
+  const PoolMachine by_hand{.name = "a"}, added{.name = "b", .is_registered_by_hand = false};
+  EXPECT_TRUE(is_registered_by_hand({by_hand, added}, "a"));
+  EXPECT_FALSE(is_registered_by_hand({by_hand, added}, "b"));
+  EXPECT_FALSE(is_registered_by_hand({by_hand, added}, "unknown"));
+  EXPECT_TRUE(is_registered_by_hand({by_hand}, "unknown"));
+  EXPECT_FALSE(is_registered_by_hand({}, "unknown"));
+}
+
 TEST(DiskLockRule, SameNameAndUuidDoNotMakeAReceiver) {
   EXPECT_EQ(blocker({holder_on("a")}, holder_on("b"), false), "a");
   // Nor may the sender's host start the VM again once the receiver has joined.

@@ -104,6 +104,23 @@ TEST_F(ProxySessionTest, RetriesRead) {
   EXPECT_EQ(to_client(), "READ 0 v");
 }
 
+// The proxy closes an idle session whose client has closed its input.
+TEST_F(ProxySessionTest, IsIdleOnlyOnceEveryCompleteRequestHasItsReply) {
+  EXPECT_TRUE(session_.is_idle());
+  append(session_.client.input, MessageType::kRead, 0, "/a");
+  EXPECT_FALSE(session_.is_idle());
+  session_.advance(now_);
+  EXPECT_FALSE(session_.is_idle());
+  session_.client.input = "part";
+  serve("READ 0 /a", MessageType::kRead, "v");
+  EXPECT_TRUE(session_.is_idle());
+  EXPECT_TRUE(session_.wants_client_input());
+  session_.client.input.resize(protocol::kHeaderSize + protocol::kMaxPayload - 1);
+  EXPECT_TRUE(session_.wants_client_input());
+  session_.client.input += 'x';
+  EXPECT_FALSE(session_.wants_client_input());
+}
+
 TEST_F(ProxySessionTest, OverdraftDelaysWriteBeyondTimeoutWithoutFailingIt) {
   start_transaction_with_write();
   session_.set_overdraft(640s);

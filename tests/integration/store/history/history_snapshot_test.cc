@@ -75,6 +75,42 @@ TEST_F(HistorySnapshotTest, SnapshotBecomesRootOfNewRepository) {
   EXPECT_EQ(repository_errors(repository), "");
 }
 
+TEST_F(HistorySnapshotTest, GapWithAnUnknownResultKeepsTheTree) {
+  scenario.write("/a", "1");
+  flush();
+  ASSERT_TRUE(writer->add_gap(2, 1'700'000'001'000'000, "lost lines"));
+  publish();
+  EXPECT_EQ(git_ok(repository, "diff --name-status main^ main"), "");
+  EXPECT_EQ(log("-1 '--format=%(trailers:key=Gap,key=Reason,valueonly)' main"),
+            "2..2\nlost lines\n\n");
+}
+
+TEST_F(HistorySnapshotTest, RecordThatDoesNotFitTheTreeIsNeverCommitted) {
+  scenario.write("/a", "1");
+  flush();
+  using enum store::ChangeKind;
+  OwnedRecord record = scenario.write("/a", "2");
+  for (const auto& [kind, path] : {std::pair{kWrite, "/b"},
+                                   {kRemove, "/b"},
+                                   {kSetPerms, "/b"},
+                                   {kCreate, "/a"},
+                                   {kCreate, "/b/c"},
+                                   {kCreate, "/"},
+                                   {kRemove, "/"},
+                                   {kRemove, "@releaseDomain"}}) {
+    record.changes = {{kind, path, "", scenario.perms({{0, protocol::Access::kNone, 0}}), false}};
+    std::vector<store::Change> changes;
+    const auto result = writer->add(record.view(changes));
+    ASSERT_FALSE(result) << path;
+    EXPECT_NE(result.error().message.find(std::string(path) + " in the history: "),
+              std::string::npos)
+        << result.error().message;
+    EXPECT_FALSE(writer->publish());
+    reopen();
+    EXPECT_EQ(writer->durable_seq(), 1U);
+  }
+}
+
 TEST_F(HistorySnapshotTest, GapIsOneCommitWithMinimalDiff) {
   std::mt19937_64 random(6);
   for (int i = 0; i < 300; ++i) scenario.random_step(random);

@@ -91,6 +91,22 @@ TEST_F(VxsSquashedTest, LogPrintsOneObjectPerRecord) {
   EXPECT_THAT(vxs({"log", "-p", "/b"}).out, HasSubstr("dom4: write /b 0→1\n    write /b 0→1\n"));
 }
 
+TEST_F(VxsSquashedTest, EveryBoundSelectsExactlyItsRecords) {
+  const auto all = parse_json_lines(vxs({"--json", "log"}).out);
+  ASSERT_EQ(all.size(), 6U);
+  const auto selected = [&](const std::string& option, const std::string& bound) {
+    return seqs(parse_json_lines(vxs({"--json", "log", option, bound}).out));
+  };
+  for (auto entry = all.begin(); entry != all.end(); ++entry) {
+    std::string time = entry->at("time"), seq = entry->at("seq").dump();
+    if (time.find('.') == std::string::npos) time.insert(time.size() - 1, ".000000");
+    EXPECT_EQ(selected("--until", time), seqs({entry, all.end()})) << time;
+    EXPECT_EQ(selected("--until", seq), seqs({entry, all.end()})) << seq;
+    EXPECT_EQ(selected("--since", time), seqs({all.begin(), entry + 1})) << time;
+    EXPECT_EQ(selected("--since", seq), seqs({all.begin(), entry})) << seq;
+  }
+}
+
 TEST_F(VxsSquashedTest, ShowFindsRecordInSquashedCommit) {
   for (const std::string seq : {"2", "3", "4", "5"}) {
     const test::VxsResult run = vxs({"--json", "show", seq});

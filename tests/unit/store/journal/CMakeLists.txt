@@ -2,6 +2,7 @@ vxs_test(journal_test
   SOURCES
     checkpoint_test.cc
     earlier_boot_test.cc
+    header_layout_test.cc
     journal_test.cc
     quorum_test.cc
     record_codec_test.cc

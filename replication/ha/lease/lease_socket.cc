@@ -1,4 +1,4 @@
-#include "replication/ha/service/lease_socket.hh"
+#include "replication/ha/lease/lease_socket.hh"
 
 #include <linux/sockios.h>
 #include <sys/ioctl.h>

@@ -1,4 +1,4 @@
-#include "replication/ha/service/lineage_file.hh"
+#include "replication/pool/lineage_file.hh"
 
 #include <system_error>
 #include <utility>

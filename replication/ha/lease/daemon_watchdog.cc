@@ -1,4 +1,4 @@
-#include "replication/ha/service/daemon_watchdog.hh"
+#include "replication/ha/lease/daemon_watchdog.hh"
 
 #include <fmt/format.h>
 #include <sys/socket.h>

@@ -6,7 +6,7 @@
 
 #include <string>
 
-#include "replication/ha/service/lease_socket.hh"
+#include "replication/ha/lease/lease_socket.hh"
 #include "replication/pool/actions.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"
