@@ -144,13 +144,16 @@ class Workspace:
                            self._products(*SCRIPT_TARGETS))
 
     def programs_with(self, target, test):
-        """Returns the programs of the test that need a mutant of `target`. A client gets none."""
+        """Returns the programs of the test that need a mutant of `target`.
+
+        A client gets no mutant of the protocol, which would hide the same defect in the daemon.
+        """
         def has_target(program):
             command = self.commands(program)[-1]
             return f"/lib{target}.a" in command or f"/{target}.dir/" in command
 
         own = [] if Path(test.command[0]).is_absolute() else [test.command[0]]
-        return list(filter(has_target, test.products)) or list(filter(has_target, own))
+        return list(filter(has_target, [*test.products, *([] if test.products and target == "vxs_protocol" else own)]))
 
     def run(self, test, build, profiles=None):
         """Returns how the test failed, or "". The output is in test.log in `build`."""

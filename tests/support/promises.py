@@ -123,6 +123,7 @@ class Promises:
         """vxs-json(5). Superseded packs stay on the disk for a while."""
         status = self.host.status()
         assert status["history_repository"] == str(self.host.history), status
+        assert status["history_user"] == self.host.history.owner(), status
         assert 0 < status["history_packs"] <= len(list(self.host.history.glob("objects/pack/*.pack"))), status
 
     def other_users_cannot_read_the_history(self):

@@ -321,6 +321,13 @@ TEST_F(PoolLock, OverrideRespectsAListedHolderWhileNewLocksAreBlocked) {
   EXPECT_EQ(a.attach(with(&Attachment::is_restore, kOverride)), "");
 }
 
+TEST_F(PoolLock, OverrideAdmitsTheReceiverOfAMigrationWhileNewLocksAreBlocked) {
+  ASSERT_EQ(a.attach(), "");
+  etcd.keys().erase(kGenerationKey);
+  EXPECT_NE(b.attach(kReceive), "");
+  EXPECT_EQ(b.attach(with(&Attachment::is_receiver, kOverride)), "");
+}
+
 TEST_F(PoolLock, RetryRecognisesACommitWhoseReplyWasLost) {
   a.link.lose_next_reply();
   EXPECT_EQ(a.attach(web1(), 1min), "");

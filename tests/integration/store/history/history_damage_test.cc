@@ -1,4 +1,6 @@
 // Tests that the history continues after damage to the repository, and that `vxs fsck` finds it.
+#include <fmt/format.h>
+
 #include <fstream>
 
 #include "store/history/format/newest_seq.hh"
@@ -126,7 +128,9 @@ TEST_F(HistoryDamageTest, PackThatVanishesWhileWriterIsOpenIsFoundByFsck) {
   EXPECT_THAT(fsck_findings(), testing::HasSubstr("epoch " + std::to_string(kOld)));
   require(writer->report_damage({kOld}));
   expect_history_continues(kOld);
-  EXPECT_THAT(damage_report(), testing::HasSubstr("set aside epoch " + std::to_string(kOld)));
+  const store::Epoch& lost = *std::ranges::find(old_epochs, kOld, &store::Epoch::number);
+  EXPECT_THAT(damage_report(), testing::HasSubstr(fmt::format("set aside epoch {} (#{}..#{})", kOld,
+                                                              lost.start.seq + 1, lost.end.seq)));
 }
 
 TEST_F(HistoryDamageTest, DamagedRefOrStateFileIsReportedAndCostsNoCommit) {
@@ -169,13 +173,19 @@ TEST_F(HistoryDamageTest, LossOfBothEpochListsCostsNoCommit) {
   expect_history_continues();
 }
 
-TEST_F(HistoryDamageTest, LossOfMainAndItsRecordContinuesFromASnapshot) {
-  require(files().remove("refs/heads/main"));
-  require(files().remove("vxenstored/last-seq"));
-  EXPECT_EQ(store::newest_history_seq(*env, repository), old_seq);
-  reopen();
-  require(catch_up());
-  expect_valid();
+TEST_F(HistoryDamageTest, LossOfABranchAndItsRecordContinuesFromASnapshot) {
+  for (const std::string branch : {"main", "failed"}) {
+    for_each_damage("refs/heads/" + branch, [&](bool) {
+      require(files().remove("vxenstored/last-seq"));
+      // The newest record is a failed transaction.
+      EXPECT_THAT(store::newest_history_seq(*env, repository).value(),
+                  testing::AnyOf(old_seq, branch == "failed" ? old_seq - 1 : old_seq));
+      reopen();
+      ASSERT_TRUE(writer);
+      require(catch_up());
+      expect_valid();
+    });
+  }
 }
 
 TEST_F(HistoryDamageTest, ReadableHeadContinuesWithoutAGap) {

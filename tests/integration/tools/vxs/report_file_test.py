@@ -279,6 +279,17 @@ PLANTED: PLANTED
             self.report(vm)
             self.assertEqual(self.vxs("--json", "log", "--failed", status=(0, 1)).count('"conflict"'), conflicts, vm)
 
+    def test_transaction_with_unlisted_requests_belongs_only_to_the_vms_that_it_changes(self):
+        self.host.boot()
+        web, db = map(self.host.start_vm, ("web", "db"))
+        self.host.create((f"{db.home}/many", 0, 0, dict.fromkeys(range(100), 1)))
+        self.host.create((f"{db.home}/more", 0, 0, dict.fromkeys(range(100), 1)), (f"{web.home}/last", 0, 0, {}))
+        self.host.sync()
+        self.report("web")
+        shared = self.host.status()["seq"]
+        seqs = {json.loads(line).get("seq") for line in self.vxs("--json", "log").splitlines() if line[0] == "{"}
+        self.assertEqual(seqs & {shared - 1, shared}, {shared})
+
     def test_guest_cannot_join_the_report_of_another_vm_or_add_one_to_its_own(self):
         host, vm_uuid = self.host, str(uuid.uuid4())
         host.boot()

@@ -224,6 +224,22 @@ TEST_F(VxsVmTest, WhyFindsVmCreatedInSquashedCommit) {
   EXPECT_THAT(vxs({"why", "proxy1"}).out, HasSubstr("proxy1 (dom3)")) << vxs({"why", "proxy1"}).err;
 }
 
+TEST_F(VxsVmTest, RemovalInTheSameSquashedCommitDoesNotEndTheNextVm) {
+  writer->set_lag(600'000);
+  constexpr DomId kToolstack = 7;
+  scenario.write("/a", "1", kToolstack);
+  scenario.remove("/local/domain/2", kToolstack);
+  scenario.write("/local/domain/2/name", "next", kToolstack);
+  scenario.write("/local/domain/2/data/x", "own", kToolstack);
+  flush();
+  ASSERT_THAT(log("-1 --format=%B"), HasSubstr("Squashed: 12..15"));
+  writer->set_lag(0);
+  scenario.write("/local/domain/2/data/x", "later");
+  flush();
+  EXPECT_EQ(value("next:data/x"), "later\n");
+  EXPECT_THAT(seqs({"next"}), ElementsAre(16, 15, 14));
+}
+
 TEST_F(VxsVmTest, WhyAcceptsUnconnectedImplicitDevice) {
   scenario.write("/libxl/2/type", "hvm");
   scenario.write("/local/domain/2/device/vkbd/0/state", "1");

@@ -218,6 +218,7 @@ TEST(CommitMessage, KeepsUnknownAndMalformedLines) {
   EXPECT_EQ(message.seq, 7U);
   EXPECT_EQ(message.other_lines.size(), 4U);
   EXPECT_TRUE(message.has_malformed(TrailerKey::kGap));
+  EXPECT_FALSE(message.has_malformed(TrailerKey::kConflictsWith));
   EXPECT_EQ(message.format(), text);
 }
 

@@ -175,6 +175,7 @@ TEST_F(RevisionTest, RecognisesATimeThatWasTypedAsANumber) {
   EXPECT_EQ(time_resembled_by("20231114221320"), "2023-11-14T22:13:20");
   for (const char* other : {"20231314", "2023111", "19991114", "2700000000", "2023111x"})
     EXPECT_EQ(time_resembled_by(other), std::nullopt) << other;
+  EXPECT_EQ(parse_simple_revision("0730", kNow).error().hint, "write a time as 07:30");
 }
 
 }  // namespace
