@@ -23,6 +23,7 @@ ENVIRONMENT = {"VXS_QUICK": "1", "GTEST_BREAK_ON_FAILURE": "1", "RC_PARAMS": "se
 # No process or file in /dev/shm outlives a test. The shell reaps orphans. See options.cmake for the profiles.
 ISOLATE = ["setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--kill-child", "--mount-proc",
            "sh", "-c", 'mount -t tmpfs tmpfs /dev/shm && mount --mkdir --bind "$0" /dev/shm/profiles && "$@"; exit']
+INCLUDE = re.compile(r'^extern "C" \{.*\n(?:#include .*\n)+\}\n|^#include (?!.*\.inc").*\n', re.MULTILINE)
 PROFILE_OPTIONS = re.compile(r" (-fprofile-instr-generate=\S+|-fcoverage-mapping|-mllvm -runtime-counter-relocation)")
 
 
@@ -65,7 +66,8 @@ class Test:
 class Workspace:
     """Keeps a build of the working tree in `objects`.
 
-    `programs` replaces the fast test programs, and the expression `only` selects among the tests.
+    `programs`, which may include the ctest names of scripts, replaces the fast tests, and
+    the expression `only` selects among the tests.
     """
 
     def __init__(self, directory, jobs, area, programs, only):
@@ -83,8 +85,12 @@ class Workspace:
                   "--toolchain", self.source / "tools/cmake/clang.cmake", "-DCMAKE_C_FLAGS_DEBUG=",
                   "-DCMAKE_CXX_FLAGS_DEBUG=", f"-DCMAKE_PROJECT_INCLUDE={self.source}/tests/mutants/options.cmake",
                   f"-DVXS_MUTATED={';'.join(area.targets.values())}")
-        scopes = dict.fromkeys(programs, "") or self._fast_programs()
-        scripts, labels = ({}, None) if programs else (area.scripts, area.labels)
+        if programs:
+            targets = self.ninja("-t", "targets", "all")
+            scopes = {name: "" for name in programs if f"\ntests/bin/{name}:" in targets}
+            scripts, labels = {name: "" for name in programs if name not in scopes}, None
+        else:
+            scopes, scripts, labels = self._fast_programs(), area.scripts, area.labels
         if "pool_basics_test" in scopes and not shutil.which("etcd"):
             raise Failure("cannot find etcd, without which the tests of the pool would be skipped")
         self.ninja(f"-j{jobs}", *scopes, *area.targets.values(), *(SCRIPT_TARGETS if scripts else ()))
@@ -181,7 +187,7 @@ class Workspace:
         header, precompiled = self.directory / f"{library}.hh", self.directory / f"{library}.pch"
         unit = Path(self.objects, words[-1])
         sources = [Path(name).read_text() for name in re.findall(r'#include "(.*)"', unit.read_text())]
-        includes = dict.fromkeys(re.findall(r'^#include (?!.*\.inc").*\n', "".join(sources), re.MULTILINE))
+        includes = dict.fromkeys(INCLUDE.findall("".join(sources)))
         built = (self.objects / words[words.index("-o") + 1]).stat().st_mtime
         with unit.open() as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)  # Another tester may need the same headers.
