@@ -475,6 +475,22 @@ TEST_F(PoolLock, ReleaseNeitherFencesNorRobsALiveHost) {
   EXPECT_EQ(holders(), "a");
 }
 
+TEST_F(PoolLock, SilenceInAClusterThatWasRestoredMeanwhileFencesNoHost) {
+  ASSERT_EQ(a.attach(), "");
+  bool is_fenced = false;
+  const auto fence = [&]() -> Result<void> {
+    is_fenced = true;
+    return {};
+  };
+  const auto replace_cluster = [this]() -> Result<std::int64_t> {
+    etcd.restore(FakeEtcd(etcd), true);
+    return 0;
+  };
+  EXPECT_NE(b.release({.host = "a", .fence = fence, .other_heartbeats = replace_cluster}), "");
+  EXPECT_FALSE(is_fenced);
+  EXPECT_EQ(holders(), "a");
+}
+
 TEST_F(PoolLock, ReleaseSparesOtherDisksAndALockThatWasRetakenAfterTheFence) {
   ASSERT_EQ(a.attach() + a.attach(web1(2, "web")), "");
   EXPECT_EQ(b.release({.host = "a", .disk = "web"}), "");

@@ -199,13 +199,22 @@ TEST_F(LeaderTest, FailsOverOnlyAfterTtlExpires) {
 }
 
 TEST_F(LeaderTest, FailsOverImmediatelyAfterResignation) {
-  a_.journal.append(3, "three");
+  a_.journal.append(3, std::string(12 * kMaxChunkBytes, 'x'));
   a_.leader->resign();
   EXPECT_EQ(a_.run(milliseconds(50)), "exited");
   b_.start();
   EXPECT_EQ(b_.run(milliseconds(50)), std::nullopt);
   EXPECT_TRUE(b_.leader->is_active());
   EXPECT_EQ(b_.leader->lease().seq, 3u);
+}
+
+TEST_F(LeaderTest, IdleLeaderCommitsOnlyItsHeartbeats) {
+  const std::int64_t revision = state().lineage.revision;
+  for (int i = 0; i < 100; ++i) {
+    a_.leader->wake();
+    run({&a_}, kTtl / 100);
+  }
+  EXPECT_THAT(state().lineage.revision - revision, testing::AllOf(testing::Ge(5), testing::Le(7)));
 }
 
 TEST_F(LeaderTest, RestartedLeaderResumesWithoutRestore) {

@@ -41,9 +41,14 @@ class ProxySessionTest : public testing::Test {
     append(session_.client.input, type, tx, text);
     session_.advance(now_);
   }
+  // A socket can split a message anywhere.
   void reply(MessageType type, const std::string& text) {
-    append(session_.daemon.input, type, 0, text);
-    session_.advance(now_);
+    std::string bytes;
+    append(bytes, type, 0, text);
+    for (const char byte : bytes) {
+      session_.daemon.input += byte;
+      session_.advance(now_);
+    }
   }
   // Expects one request at the daemon, and replies to it.
   void serve(const std::string& expected, MessageType type, const std::string& text) {
@@ -253,6 +258,12 @@ TEST_F(ProxySessionTest, InterruptedCommitIsNotReportedAsConflict) {
   request(MessageType::kTransactionEnd, 1, "T");
   lose_connection();
   EXPECT_EQ(to_client(), "ERROR 1 EIO");
+  // It may have committed, so a second attempt must not invite the client to repeat it.
+  attach();
+  request(MessageType::kTransactionEnd, 1, "T");
+  EXPECT_EQ(to_client(), "");
+  reply(MessageType::kError, "ENOENT");
+  EXPECT_EQ(to_client(), "ERROR 1 ENOENT");
 }
 
 TEST_F(ProxySessionTest, ReplaysEventsFromLastPosition) {

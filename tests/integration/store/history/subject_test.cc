@@ -87,6 +87,25 @@ TEST_F(SubjectTest, DescribesVmLifecycle) {
   EXPECT_EQ(repository_errors(repository), "");
 }
 
+TEST_F(SubjectTest, ChangeOfAMediumHasNoOtherChanges) {
+  const std::string drive = "/local/domain/0/backend/qdisk/3/5632";
+  create_vm("web2");
+  for (const std::string& path :
+       {drive + "/params", drive + "/type", drive + "/mode", kBackend + "/type"})
+    scenario.write(path, "old");
+  const auto subject_with = [&](const std::string& other) {
+    const std::string value = std::to_string(scenario.last_seq());
+    set_process(scenario.commit({{ChangeKind::kWrite, drive + "/params", value, {}, false},
+                                 {ChangeKind::kWrite, other, value, {}, false}},
+                                CommitKind::kTransaction),
+                "xl");
+    return subject();
+  };
+  EXPECT_EQ(subject_with(drive + "/type"), "xl: change medium of hdc on web2 (dom3)\n");
+  for (const std::string& other : {drive + "/mode", kBackend + "/type"})
+    EXPECT_EQ(subject_with(other).find("medium"), std::string::npos) << other;
+}
+
 // tests/integration/races/recording_test.py checks the patterns against the real libxl.
 TEST_F(SubjectTest, NamesToolstackOperationsUnlessAGuestImitatesThem) {
   const auto write = [](const std::string& path, const std::string& value) {

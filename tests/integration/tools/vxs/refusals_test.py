@@ -37,6 +37,14 @@ class RefusalsTest(unittest.TestCase):
         self.refused("as JSON", "--json", "report", "-o", "-", status=2)
         self.refused("cannot write", "report", "-o", self.host.dir / "absent/report", status=3)
 
+    def test_commands_that_need_the_daemon_say_so(self):
+        self.host.shut_down()
+        for arguments in (("restore", "/tool", "--at", "HEAD~1", "--apply"), ("pin", "add", "a"),
+                          ("redact", "--yes", "/a")):
+            result = self.host.vxs(*arguments, check=False)
+            self.assertEqual(result.returncode, 3, result)
+            self.assertIn(str(self.host.run_dir / "socket"), result.stderr)
+
     def test_a_copy_is_not_mistaken_for_the_history_of_the_daemon(self):
         copy = self.host.dir / "copy.git"
         self.host.git("clone", "--mirror", "--no-local", self.host.history, copy)
@@ -53,7 +61,8 @@ class RefusalsTest(unittest.TestCase):
         for number in range(46):
             self.host.client.call(Type.CONTROL, "vxs-history", "pin", f"pin{number}", commit)
             self.host.wait_for(lambda _, number=number: f"pin{number}\n" in self.host.git("for-each-ref"), "it exists")
-        self.host.vxs("pin", "add", "last")
+        self.refused("invalid pin name", "pin", "add", "z" * 101, status=2)
+        self.host.vxs("pin", "add", "z" * 100)
         self.refused("the limit of 50 pins", "pin", "add", "surplus")
 
     def test_redaction_fails_if_it_cannot_check_every_file(self):
@@ -65,6 +74,15 @@ class RefusalsTest(unittest.TestCase):
         result = self.host.vxs("redact", "--yes", "/tool/leak", check=False)
         self.assertEqual(result.returncode, 3, result)
         self.assertRegex(result.stderr, "cannot verify the redaction: .*stray belongs to no epoch")
+
+    def test_redaction_in_memory_names_what_it_does_not_scan(self):
+        self.assertNotIn("is not scanned", self.host.vxs("redact", "--dry-run", "/a").stdout)
+        self.host.shut_down()
+        self.host.configure(storage="memory")
+        self.host.boot()
+        self.host.sync()
+        result = run_vxs(*self.host.options[:2], "redact", "--dry-run", "/a", env=self.host.environment)
+        self.assertIn("history.git.before-* is not scanned", result.stdout)
 
     def test_report_goes_to_standard_output_and_warns_of_an_absent_run(self):
         self.host.destroy_vm(self.host.start_vm("web"))
@@ -82,7 +100,8 @@ class RefusalsTest(unittest.TestCase):
 
         def fsck(*more):
             return run_vxs("--config", "/dev/null", *options[:2], *more, "fsck", *options[2:], check=False)
-        run_vxs("--config", "/dev/null", *options[:2], "import", *options[2:], self.host.dir / "export")
+        result = run_vxs("--config", "/dev/null", *options[:2], "import", *options[2:], self.host.dir / "export")
+        self.assertRegex(result.stdout, rf"Imported \d+ nodes, .* into {journal} ")
         if journal.is_symlink():  # to a private directory in /dev/shm
             self.addCleanup(shutil.rmtree, journal.resolve().parent)
         result = fsck()

@@ -500,6 +500,7 @@ PLANTED: PLANTED
             self.report(*arguments)
             self.assertNotRegex(self.vxs("ls", "/tool") + self.vxs("log", "/tool"), "<redacted>|<omitted>|withheld-999")
             self.assertIn("<redacted>", self.vxs("log", disk))
+            self.vxs("read", "--raw", disk, status=(5,))
 
     def test_aged_store_of_a_stopped_daemon(self):
         copy_aged_store(self.host.state)

@@ -355,7 +355,7 @@ TEST_F(VxsVmTest, LogSelectsBothEndsOfADeviceAndItsErrors) {
 
 TEST_F(VxsVmTest, LogFindsADriverDomainEvenIfACommitListsTooFewRequests) {
   const auto perms = scenario.perms({{0, protocol::Access::kNone, 0}});
-  const std::string listed = "/local/domain/8/backend/vif/2/1";
+  const std::string listed = "/local/domain/1/backend/vif/2/1";
   const std::string unlisted = "/local/domain/9/backend/vif/2/0";
   scenario.write(listed, "");                           // 12
   scenario.write("/local/domain/9/backend/vif/2", "");  // 13
@@ -368,7 +368,7 @@ TEST_F(VxsVmTest, LogFindsADriverDomainEvenIfACommitListsTooFewRequests) {
       {ChangeKind::kCreate, "/local/domain/2/device/vif/0/backend", unlisted, perms, false});
   scenario.commit(changes, CommitKind::kTransaction);            // 15
   scenario.write(unlisted + "/state", "4", 9);                   // 16
-  scenario.write(listed + "/state", "4", 8);                     // 17
+  scenario.write(listed + "/state", "4", 1);                     // 17
   scenario.write("/local/domain/9/backend/vif/1/0/state", "4");  // 18
   flush();
   EXPECT_THAT(seqs({"web1", "-n", "3"}), ElementsAre(17, 16, 15));

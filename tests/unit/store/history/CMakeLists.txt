@@ -1,5 +1,6 @@
 vxs_test(history_test
   SOURCES
+    age_clock_test.cc
     blame_test.cc
     commit_message_test.cc
     git_path_test.cc
