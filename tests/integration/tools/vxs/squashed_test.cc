@@ -107,16 +107,16 @@ TEST_F(VxsSquashedTest, EveryBoundSelectsExactlyItsRecords) {
   }
 }
 
-TEST_F(VxsSquashedTest, ShowFindsFailedTransactionWithinTheRangeOfASquashedCommit) {
+TEST_F(VxsSquashedTest, ShowInventsNoRecordWithinTheRangeOfASquashedCommit) {
   writer->set_lag(600'000);
   scenario.write("/a", "4", 3);
-  scenario.conflict({{store::ChangeKind::kWrite, "/a", "lost", {}, false}}, 6, 6, "/a", 8);
+  scenario.state(store::ConnectionReset{.connection = 17});
   scenario.write("/a", "5", 3);
   flush();
   ASSERT_THAT(log("-1 --format=%B main"), HasSubstr("Squashed: 8..10"));
-  const auto shown = parse_json_lines(vxs({"--json", "show", "9"}).out);
-  ASSERT_EQ(seqs(shown), std::vector<Seq>{9});
-  EXPECT_EQ(shown[0]["transaction"]["outcome"], "conflict");
+  const test::VxsResult run = vxs({"show", "9"});
+  EXPECT_EQ(run.exit_code, 1);
+  EXPECT_THAT(run.err, HasSubstr("it did not change any node"));
 }
 
 TEST_F(VxsSquashedTest, ShowFindsRecordInSquashedCommit) {
