@@ -61,6 +61,8 @@ class Boot : public testing::Test {
                     .output = path("log")};
     command.argv.insert(command.argv.end(), args.begin(), args.end());
     command.is_group = true;
+    // The tests decide when the state directory hangs. A stalled sync would be a second hang.
+    command.unset.emplace_back("SLOW_DISK");
     if (fs::exists(path("boot-id"))) {
       command.env["LD_PRELOAD"] = helper_path("libother_boot.so");
       command.env["FAKE_BOOT_ID_FILE"] = path("boot-id");

@@ -63,6 +63,7 @@ class UnrecordedStartTest(unittest.TestCase):
         self.check_commands()
 
     def expect(self, command, text, status=0):
+        self.host.sync()  # vxs itself waits for only two seconds.
         with self.subTest(command):
             result = self.host.vxs(*command.split(), check=False)
             self.assertIn(text, " ".join((result.stdout + result.stderr).split()))
@@ -81,6 +82,7 @@ class UnrecordedStartTest(unittest.TestCase):
             self.expect(f"{command} {UUID}", "old (dom1)")
         host.last_domid = 0
         host.start_vm("new")
+        host.sync()
 
         vm = json_lines(host.vxs("--json", "vms", "old"))[0]
         self.assertIsNone(vm["start_time"])
