@@ -54,7 +54,7 @@ class DamagedHistory : public testing::Test {
     }
   }
 
-  support::VxenstoredProcess daemon_;
+  support::VxenstoredProcess daemon_{{.parent_dir = "/dev/shm"}};
 };
 
 TEST_F(DamagedHistory, ContinuesWithOrWithoutJournalAndIsReported) {

@@ -70,7 +70,8 @@ class LiveEvidence : public testing::Test {
   }
 
   support::FakeMachine machine_;
-  support::VxenstoredProcess daemon_{{.args = {"--entry-nb", "60"}, .machine = machine_.dir()}};
+  support::VxenstoredProcess daemon_{
+      {.args = {"--entry-nb", "60"}, .parent_dir = "/dev/shm", .machine = machine_.dir()}};
   support::WireClient dom0_{daemon_.socket_path()};
   std::deque<support::FakeGuest> guests_;
 };

@@ -44,7 +44,7 @@ class LiveTest : public testing::Test {
                               .get<std::uint64_t>());
   }
 
-  support::VxenstoredProcess daemon_;
+  support::VxenstoredProcess daemon_{{.parent_dir = "/dev/shm"}};
   support::WireClient client_{daemon_.socket_path()};
 };
 

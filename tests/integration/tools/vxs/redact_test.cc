@@ -66,7 +66,7 @@ class RedactCommandTest : public testing::Test {
     return output;
   }
 
-  support::VxenstoredProcess daemon_;
+  support::VxenstoredProcess daemon_{{.parent_dir = "/dev/shm"}};
   std::map<std::string, std::string> environment_{{"XENSTORED_RUNDIR", daemon_.dir()},
                                                   {"XENSTORED_PATH", ""}};
 };

@@ -73,7 +73,7 @@ class SecretsTest : public testing::Test {
     return std::system(command.c_str()) == 0;
   }
 
-  support::VxenstoredProcess daemon_;
+  support::VxenstoredProcess daemon_{{.parent_dir = "/dev/shm"}};
   int syncs_ = 0;
 };
 

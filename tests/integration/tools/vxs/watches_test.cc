@@ -256,6 +256,7 @@ class LiveWatchLogTest : public testing::Test {
   }
   static support::VxenstoredOptions options_for(const support::FakeMachine& machine) {
     support::VxenstoredOptions options;
+    options.parent_dir = "/dev/shm";
     options.machine = machine.dir();
     return options;
   }

@@ -41,7 +41,7 @@ class BrokerTest : public testing::Test {
     return process;
   }
 
-  support::TempDir dir_;
+  support::TempDir dir_{"/dev/shm"};  // A stalled disk would make the broker time out.
   const std::string logs_ = dir_.path() + "/logs";
   Pipe input_ = make_pipe().value();
   BrokerThread broker_;
