@@ -6,7 +6,7 @@ import subprocess
 import unittest
 
 from live_history import LiveHistoryTest
-from programs import ENVIRONMENT
+from programs import ENVIRONMENT, run_vxs, wait_until
 
 TOOL = """#!/usr/bin/python3 -B
 import os, sys
@@ -21,6 +21,8 @@ class RefusalsTest(LiveHistoryTest):
         self.environment = self.supervisor.environment
 
     def source(self):
+        wait_until(lambda: "may be missing" not in run_vxs("log", "-n", 1, check=False, env=self.environment).stderr,
+                   "the history is current")
         return []
 
     def refusals(self, *arguments):

@@ -75,6 +75,7 @@ class FailedVmTest(HostTest):
     def test_failed_start_lasts_until_a_good_one(self):
         for name in "mail", "mail", "web":
             self.host.fail_start(name)
+        self.host.sync()
         command = re.search(r"'vxs .*(why \S+)'", self.problems("vm-failed")[0])[1]
         self.assertIn("no bridge", self.host.vxs(*command.split(), check=False).stdout)
         self.assertEqual(self.announced(), [("mail", "hotplug_error"), ("web", "hotplug_error")])
@@ -186,6 +187,7 @@ class ReplyWaitTest(HostTest):
 class OriginatorTest(HostTest):
     def paths(self, *arguments):
         """Returns the first path of each change, and whether the answer admits to missing launchers."""
+        self.host.sync()
         result = self.host.vxs("--json", *arguments, check=False)
         return ([each["paths"][0] for each in json_lines(result) if "paths" in each],
                 "first change is no longer" in result.stdout + result.stderr)
@@ -232,6 +234,7 @@ class OriginatorTest(HostTest):
         self.host.guests.remove(guest)
         guest.destroy()
         wait_until(lambda: self.host.client.call(Type.IS_DOMAIN_INTRODUCED, guest.domid) == "F", "the VM is released")
+        self.host.sync()
         text = " ".join(self.host.vxs("why", "web", check=False).stdout.split())
         self.assertRegex(text, r"Shutdown requested by \S+, run by patch-night\[")
         self.assertRegex(text, r"Cleaned up by \S+, run by reaper\[")
@@ -245,6 +248,7 @@ class OriginatorTest(HostTest):
         guest.destroy()
         self.host.wait_for(lambda status: status["running_vms"] == 0, "the VM is released")
         self.host.write("/other", 1)
+        self.host.sync()
         self.assertRegex(self.host.vxs("why", "web").stdout, r"Destroyed by \S+, run by\s+nightly-cleanup\[")
         self.assertIn("(via nightly-cleanup)", self.host.vxs("vms").stdout)
         changes = self.host.vxs("--json", "log", "--by", script.name).stdout.splitlines()

@@ -31,6 +31,7 @@ class LeftoversTest(unittest.TestCase):
             self.host.destroy_vm(self.a)
             self.host.destroy_vm(self.b)
             self.assertEqual(self.zombies(), 0)
+            self.host.sync()
             self.host.advance(MINUTE)
             self.assertIn("1 released domain (dom1)", self.host.vxs("status").stdout)
             for arguments, is_noted in ((), True), (("a",), True), (("b",), False), (("a", "--at", "HEAD~1"), False):
@@ -127,6 +128,7 @@ class LeftoversTest(unittest.TestCase):
                     self.host.write(f"/local/domain/0/backend/vif/{domid}/0/{key}", value)
             # With a duplicate, the report on one VM includes the other.
             report = self.host.dir / f"{script}.tar.gz"
+            self.host.sync()
             self.host.vxs("report", *(["a"] if causes else []), "-o", report)
             self.assertEqual(self.causes("-R", report, "why"), causes)
             self.assertNotIn(mac, self.host.vxs("-R", report, "why", "dom1", check=False).stdout)
