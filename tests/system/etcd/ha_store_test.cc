@@ -11,6 +11,7 @@
 #include <future>
 #include <map>
 
+#include "daemon/config/pool_settings.hh"
 #include "replication/ha/leader.hh"
 #include "replication/pool/leader_key.hh"
 #include "tests/support/aged_store.hh"
@@ -35,9 +36,11 @@ using testing::HasSubstr;
 // A small quota, so that the database fills up quickly.
 const std::vector<std::string> kSmallQuota{"--quota-backend-bytes", "8388608"};
 // Without frequent snapshots, each restart of etcd replays all the values that have ever filled it.
-const std::vector<std::string> kQuickElections{
-    "--election-timeout",    "500",      "--heartbeat-interval", "50",
-    "--quota-backend-bytes", "16777216", "--snapshot-count",     "1000"};
+const std::vector<std::string> kQuicklyFilled{"--quota-backend-bytes", "16777216",
+                                              "--snapshot-count", "1000"};
+// HaHost shortens it unless it is given.
+const std::vector<std::string> kDefaultTtl{
+    "--ttl", fmt::format("{}ms", config::HaStoreSettings().ttl.count())};
 
 // Returns an empty string if the host is not serving.
 std::string read(const HaHost& host, const std::string& path) {
@@ -61,7 +64,7 @@ bool write(const HaHost& host, const std::string& path, const std::string& value
 std::unique_ptr<HaHost> start_aged_host(const EtcdCluster& etcd) {
   support::AgedVxenstored daemon({.parent_dir = "/dev/shm"});
   EXPECT_EQ(daemon.terminate(), 0);
-  return std::make_unique<HaHost>(etcd, "a", std::vector<std::string>(), [&](const HaHost& host) {
+  return std::make_unique<HaHost>(etcd, "a", kDefaultTtl, [&](const HaHost& host) {
     const CompletedProcess result = run_program(replicate_command(
         etcd.addresses(), "a", {"pool", "bootstrap", "ha", "--journal-dir", daemon.journal_dir()}));
     EXPECT_EQ(result.exit_code, 0) << result.err;
@@ -264,7 +267,8 @@ struct HaCluster {
   HaCluster() {
     hosts.push_back(start_aged_host(etcd));
     EXPECT_TRUE(eventually([&] { return write(*hosts[0], "/started", ""); })) << logs();
-    for (const char* name : {"b", "c"}) hosts.push_back(std::make_unique<HaHost>(etcd, name));
+    for (const char* name : {"b", "c"})
+      hosts.push_back(std::make_unique<HaHost>(etcd, name, kDefaultTtl));
     expect_aged_histories();
   }
   void expect_aged_histories() const {
@@ -291,7 +295,7 @@ struct HaCluster {
     return combined;
   }
 
-  EtcdCluster etcd{3, kQuickElections};
+  EtcdCluster etcd{3, kQuicklyFilled};
   std::unique_ptr<replication::Etcd> client = etcd.connect();
   std::vector<std::unique_ptr<HaHost>> hosts;
 };
