@@ -437,7 +437,7 @@ class Year:
         if len(self.record.pins) == 2:
             self.unpin()
         change = self.sampler.choice(self.record.within_limits())
-        name = f"PRIVATE-pin-{len(self.record.changes)}"
+        name = f"PRIVATE-pin-{len(self.record.changes)}-{len(self.record.pins)}"
         self.host.vxs("pin", "add", name, f"#{change.seq}")
         self.record.pins[name], self.record.pinned_epochs[name] = change, set()
 
