@@ -71,8 +71,8 @@ class CheckSetup(unittest.TestCase):
     def test_only_libraries_and_build_tools_are_installed(self):
         self.check()
         self.assertEqual({name for name in self.installed() if not name.endswith("-dev")},
-                         {"cmake", "g++", "git", "mold", "ninja-build", "pkg-config", "protobuf-compiler",
-                          "protobuf-compiler-grpc", "python3", "xenstore-utils"})
+                         {"cmake", "g++", "git", "mold", "ninja-build", "openssl", "pkg-config",
+                          "protobuf-compiler", "protobuf-compiler-grpc", "python3", "xenstore-utils"})
 
     def test_output_of_apt_and_the_compiler_is_logged(self):
         self.assertNotRegex(self.check(), "apt-get|compiler output")
