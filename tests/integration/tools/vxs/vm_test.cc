@@ -356,20 +356,23 @@ TEST_F(VxsVmTest, LogSelectsBothEndsOfADeviceAndItsErrors) {
 TEST_F(VxsVmTest, LogFindsADriverDomainEvenIfACommitListsTooFewRequests) {
   const auto perms = scenario.perms({{0, protocol::Access::kNone, 0}});
   const std::string listed = "/local/domain/1/backend/vif/2/1";
-  const std::string unlisted = "/local/domain/9/backend/vif/2/0";
-  scenario.write(listed, "");                           // 12
-  scenario.write("/local/domain/9/backend/vif/2", "");  // 13
-  scenario.write("/filler", "");                        // 14
+  const std::string unlisted = "/local/domain/9/backend/vif/2/5";
+  scenario.write(listed, "");                         // 12
+  scenario.write("/local/domain/9/backend/vif", "");  // 13
+  scenario.write("/filler", "");                      // 14
   std::vector<OwnedChange> changes;
   for (int i = 0; i < 100; ++i)
     changes.push_back({ChangeKind::kCreate, "/filler/" + std::to_string(i), "", perms, false});
+  changes.push_back({ChangeKind::kCreate, "/local/domain/9/backend/vif/2", "", perms, false});
   changes.push_back({ChangeKind::kCreate, unlisted, "", perms, false});
+  changes.push_back({ChangeKind::kCreate, "/local/domain/2/device/vif/5", "", perms, false});
   changes.push_back(
-      {ChangeKind::kCreate, "/local/domain/2/device/vif/0/backend", unlisted, perms, false});
-  scenario.commit(changes, CommitKind::kTransaction);            // 15
-  scenario.write(unlisted + "/state", "4", 9);                   // 16
-  scenario.write(listed + "/state", "4", 1);                     // 17
-  scenario.write("/local/domain/9/backend/vif/1/0/state", "4");  // 18
+      {ChangeKind::kCreate, "/local/domain/2/device/vif/5/backend", unlisted, perms, false});
+  scenario.commit(changes, CommitKind::kTransaction);  // 15
+  // Only a domain that has one of its backends can report errors for a VM.
+  scenario.write("/local/domain/9/error/backend/vif/2/5/error", "22", 9);  // 16
+  scenario.write("/local/domain/1/error/backend/vif/2/1/error", "22", 1);  // 17
+  scenario.write("/local/domain/7/error/backend/vif/2/0/error", "22", 7);  // 18
   flush();
   EXPECT_THAT(seqs({"web1", "-n", "3"}), ElementsAre(17, 16, 15));
 }
