@@ -110,6 +110,12 @@ TEST_F(HistoryDamageTest, DamagedPackCostsOnlyItsEpoch) {
           require(catch_up());
           expect_valid();
           EXPECT_THAT(damage_report(), testing::HasSubstr("packs are missing"));
+          store::RepositoryFiles state = files();
+          const auto is_damage = [](const store::MissingPeriod& period) {
+            return period.cause == store::LossCause::kDamage;
+          };
+          EXPECT_TRUE(epoch == kCurrent ||
+                      std::ranges::any_of(store::read_missing_periods(state), is_damage));
         } else {
           expect_history_continues(epoch);
           EXPECT_THAT(damage_report(),

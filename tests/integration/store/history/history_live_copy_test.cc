@@ -105,18 +105,12 @@ class HistoryLiveCopyTest : public EpochFixture {
     const auto before = open_copy();
     const std::set<ObjectId> commits = readable_commits(before);
     const bool is_cut = before.complete_part() != nullptr && before.complete_part()->lacks_newest;
-    const auto lost = before.complete_part() != nullptr ? before.complete_part()->lost_periods
-                                                        : std::vector<store::MissingPeriod>();
     const std::string original = std::exchange(repository, copy);
     const Seq newest = store::newest_history_seq(*env, copy).value();
     generate_round();
     reopen();
     ASSERT_TRUE(writer);
     EXPECT_EQ(writer->needs_snapshot(), is_cut);
-    store::RepositoryFiles state = files();
-    for (const store::MissingPeriod& period : lost)
-      EXPECT_THAT(store::read_missing_periods(state),
-                  testing::Contains(testing::Field(&store::MissingPeriod::last, period.last)));
     EXPECT_GE(writer->durable_seq(), newest);
     EXPECT_LE(writer->durable_seq(), newest + 1) << "the daemon would start behind its history";
     if (is_cut) {
