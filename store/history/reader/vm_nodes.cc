@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <optional>
 
-#include "protocol/path.hh"
+#include "store/base/text.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_view.hh"
@@ -50,6 +50,13 @@ bool exists_after(const Repository& repository, const HistoryCommit& commit,
   });
 }
 
+/// Returns true for a driver domain's directory of all backends, or of those of one type. A large
+/// commit that creates it has no key for the backends in it.
+bool is_above_driver_backends(std::string_view path) {
+  return xen::consume_domain_path(path).value_or(0) != 0 && consume_until(path, '/') == "backend" &&
+         path.find('/') == std::string_view::npos;
+}
+
 }  // namespace
 
 Result<VmNodes> VmNodes::find(const Repository& repository, const ObjectId& head,
@@ -65,14 +72,11 @@ Result<void> VmNodes::find_uuids(const Repository& repository, const ObjectId& h
                                  const DomainInstance& vm) {
   const std::string domain_path = xen::domain_path(domid_);
   const std::string link = xen::domain_path(domid_, "vm");
-  const std::string frontends = xen::domain_path(domid_, "device");
   LogFilter filter;
   filter.after_seq = std::max<Seq>(vm.from_seq, 1) - 1;
   filter.key_filters.emplace_back([&](const CommitKey& key) {
-    // A large commit may have only the key of a new ancestor of the backend.
-    if (key.kind == CommitKey::Kind::kSubtree && protocol::is_within(key.text, frontends))
-      return true;
     return may_touch(key, link) || (key.is_node() && key.text == domain_path) ||
+           (key.kind == CommitKey::Kind::kSubtree && is_above_driver_backends(key.text)) ||
            ((key.kind == CommitKey::Kind::kNodeCreated || key.kind == CommitKey::Kind::kSubtree) &&
             unknown_driver(key.text) != 0);
   });

@@ -375,6 +375,15 @@ TEST_F(VxsVmTest, LogFindsADriverDomainEvenIfACommitListsTooFewRequests) {
   scenario.write("/local/domain/7/error/backend/vif/2/0/error", "22", 7);  // 18
   flush();
   EXPECT_THAT(seqs({"web1", "-n", "3"}), ElementsAre(17, 16, 15));
+
+  // The guest cannot use up the search for its drivers.
+  scenario.remove("/local/domain/2/device/vif/5", 2);
+  for (int i = 0; i < 1100; ++i) {
+    scenario.write("/local/domain/2/device/vif/0/x", "", 2);
+    scenario.remove("/local/domain/2/device/vif/0/x", 2);
+  }
+  flush();
+  EXPECT_THAT(seqs({"web1", "--by", "9"}), ElementsAre(16));
 }
 
 TEST_F(VxsVmTest, ByAcceptsEveryPrintedAuthorAndTopAgreesWithLog) {
