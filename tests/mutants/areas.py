@@ -47,7 +47,8 @@ COMMANDS = "tools/vxs/commands"
 DATA = Area(
     targets={
         "store/journal": "vxs_journal",
-        "store/history": "vxs_history",
+        "store/history": "vxs_history_format",
+        "store/history/reader": "vxs_history",
         **{f"store/history/{name}": "vxs_history_writer" for name in ("refs", "retention", "shadow", "writer")},
         "daemon/history": "vxs_daemon",
         "daemon/history/follower": "vxenstored-history",
