@@ -127,5 +127,9 @@ class CheckSetup(unittest.TestCase):
         self.assertRegex(self.check("--all", status=1),
                          r"(?s)ctest .* build-asan .*xen .* FAILED.*lint .* ok.*ctest .* --strict build --parallel")
 
+    def test_summary_says_why_a_build_failed(self):
+        output = self.check("--strict", "xen", "unit", compiler="python3 -c 'b\"x\" * 2**27'", status=1)
+        self.assertRegex(output, r"earlier stages:\nxen .* FAILED\n  The largest compilation needed .*\n  hint: divide")
+
 
 unittest.main()
