@@ -135,6 +135,16 @@ class SourceChoiceTest(unittest.TestCase):
         (self.directory / "my.toml").write_text("replication.journal = true\n")
         self.assertNotIn("config-invalid", self.expect("vxs --config my.toml status --json", (0, 1)))
 
+    def test_status_reads_the_file_that_the_daemon_uses(self):
+        file = self.directory / "my.toml"
+        file.write_text('history.max-age = "30d"\n')
+        self.start_daemon("--config my.toml")
+        self.assertRegex(self.expect("vxs status --history", (0, 1)), "max-age 30")
+        self.expect("vxs --config /dev/null status --history", (0, 1), "max-age unlimited")
+        file.write_text('history.max-aeg = "30d"\n')
+        self.assertRegex(self.expect("vxs status --json", (1,)), "config-invalid.*max-aeg.*--config .*my.toml")
+        self.expect("vxs pin add kept")
+
     def test_a_query_waits_for_a_new_history(self):
         self.start_daemon(publish=False)
         self.expect("vxs log /tool/a", text="live")
