@@ -340,12 +340,18 @@ class VmLister {
     line.write(Colour::kDim, cells[1]);
     line.write(Colour::kNone, cells[2]);
     constexpr std::size_t kDevicesColumn = kLabelWidth + 20;
-    std::string text = cells[3] + state;
+    constexpr std::size_t kMinStateWidth = 30;
+    const std::size_t state_column = kDevicesColumn + display_width(cells[3]);
     const std::size_t width = context_.out.width();
-    if (width != 0 && kDevicesColumn + display_width(text) > width) {
-      text = devices.empty() ? state : devices + "; " + state;
+    if (width == 0 || state_column + display_width(state) <= width) {
+      write_line(context_.out, {colour, cells[3] + state});
+    } else if (state_column + kMinStateWidth <= width) {
+      context_.out.write(colour, cells[3]);
+      write_hanging(context_.out, {colour, state}, state_column);
+    } else {
+      write_hanging(context_.out, {colour, devices.empty() ? state : devices + "; " + state},
+                    kDevicesColumn);
     }
-    write_hanging(context_.out, {colour, text}, kDevicesColumn);
   }
 
   Context& context_;

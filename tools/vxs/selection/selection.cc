@@ -476,6 +476,10 @@ std::string Selection::describe_empty(std::string_view noun) const {
   for (const std::string& path : operands.paths) {
     if (path.find_first_of("/:@") == std::string::npos)
       text += ", and no VM or pin is named '" + path + "' (to search for text, use 'log --grep')";
+    const std::size_t slash = path.find_first_of("/:@");
+    if (slash != 0 && slash != std::string::npos && path[slash] == '/' &&
+        parse_integer<DomId>(std::string_view(path).substr(slash + 1)))
+      text += ", and no VM has the name and domid '" + path + "'";
   }
   if (operands.vms.empty()) return text;
   const Operands::Vm& last = operands.vms.back();

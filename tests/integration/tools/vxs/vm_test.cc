@@ -263,6 +263,7 @@ TEST_F(VxsVmTest, LogFiltersByAuthorOperationValueAndPath) {
   EXPECT_THAT(seqs({"--since", "2", "--until", "4"}), ElementsAre(4, 3));
   EXPECT_EQ(vxs({"log", "a*"}).exit_code, 2);
   EXPECT_THAT(vxs({"log", "web9"}).err, HasSubstr("no VM or pin is named 'web9'"));
+  EXPECT_THAT(vxs({"log", "web1/9", "data"}).err, HasSubstr("the name and domid 'web1/9'"));
 }
 
 TEST_F(VxsVmTest, LogSelectsClientsByParentUnitAndLogin) {
