@@ -1,9 +1,11 @@
 """Makes a release write the sample of a host. The constants are facts that the test expects."""
 
 import json
+import lzma
 import os
 import random
 import shutil
+import subprocess
 
 from programs import BUILD, ENVIRONMENT, Background, run, wait_until
 from simulated_host import DAY, SimulatedHost
@@ -17,6 +19,12 @@ EPOCHS = ("first", "second", "third")
 # With these settings, those releases end an epoch after every 512 records.
 EARLY_SETTINGS = {"0.1.0": {"size": "64M", "guest_mib": 1}, "0.2.0": {"max_size": "64M", "guest_burst": "1M"}}
 EARLY_EPOCH_RECORDS = 512
+
+
+def unpack(archive, directory):
+    """A minimal Debian has no xz program."""
+    subprocess.run(["tar", "--extract", "--no-same-owner", "--no-overwrite-dir", "-C", directory],
+                   input=lzma.decompress(archive.read_bytes()), check=True)
 
 
 def list_nodes(client, path="/"):

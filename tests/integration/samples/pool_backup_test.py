@@ -5,8 +5,9 @@ import tempfile
 import unittest
 from pathlib import Path
 
+from host_sample import unpack
 from pool_sample import HA_PATH, HA_SOCKET, HA_VALUE, boot, create_network, isolate, lock, save_pool
-from programs import BUILD, run
+from programs import BUILD
 
 
 class PoolBackup(unittest.TestCase):
@@ -25,7 +26,7 @@ class PoolBackup(unittest.TestCase):
         count = 0
         for archive in sorted(Path(__file__).parent.glob("*.tar.xz")):
             with tempfile.TemporaryDirectory() as directory:
-                run("tar", "--extract", "--file", archive, "-C", directory)
+                unpack(archive, directory)
                 if (backup := Path(directory, "pool.backup")).exists():
                     self.expect_restore(backup)
                     count += 1

@@ -11,7 +11,7 @@ import unittest
 from pathlib import Path
 
 from host_sample import EARLY_SETTINGS, EPOCHS, HOTPLUG_ERROR, LATE_PATH, SECRET_PATH, fail_transaction, list_nodes, \
-    save_host
+    save_host, unpack
 from pool_sample import COPIED_PATH, COPIED_VALUE
 from programs import BUILD, SOURCE, Daemon, json_lines, run, run_vxs, wait_until
 from simulated_host import DAY, MIB, SimulatedHost
@@ -58,8 +58,7 @@ class Sample:
     def setUp(self):
         self.dir = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.dir.chmod(0o755)
-        run("tar", "--extract", "--no-same-owner", "--no-overwrite-dir", "--file", HERE / f"{self.version}.tar.xz",
-            "-C", self.dir)
+        unpack(HERE / f"{self.version}.tar.xz", self.dir)
         self.history = self.dir / "state/history.git"
         self.facts = json.loads((self.dir / "facts.json").read_text())
 
