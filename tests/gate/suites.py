@@ -71,7 +71,7 @@ SUITES = [
              VXS_QUICK=1 tests/under_load --without-stock $size "$build" -L '^(default|pool)$'""", 1),
     Suite("bookworm", "platform", 20, BOTH,
           "Run both README commands on a new Debian 12, with a container's privileges",
-          "tests/system/packages/on_debian --new --ccache --as container bookworm"),
+          "tests/system/packages/on_debian --new --ccache --as container bookworm", needs=("tools",)),
     Suite("old-release", "platform", 10, BOTH, "Build 0.6.0 from the Git history",
           """old=${VXS_OLD_BUILD_DIR:-$(tests/integration/daemon/update/releases/build-old "$build")}
              echo "$old" >"$build/long/old-release"
