@@ -145,6 +145,21 @@ class SourceChoiceTest(unittest.TestCase):
         self.assertRegex(self.expect("vxs status --json", (1,)), "config-invalid.*max-aeg.*--config .*my.toml")
         self.expect("vxs pin add kept")
 
+    def test_status_says_that_it_cannot_read_the_file_that_the_daemon_uses(self):
+        file = self.directory / "etc/my.toml"
+        file.parent.mkdir()
+        file.write_text('history.max-age = "30d"\n')
+        self.start_daemon("--config etc/my.toml")
+        vxs = "setpriv --bounding-set=-all --inh-caps=-all vxs" if os.geteuid() == 0 else "vxs"
+        self.assertNotIn("are unknown", self.expect(f"{vxs} status", (0, 1)))
+        for path in file, file.parent:
+            path.chmod(0)
+            for command in "status", "status --history":
+                output = self.expect(f"{vxs} {command}", (0, 1))
+                self.assertEqual(len(re.findall("are unknown: .*my.toml.*Permission denied", output)), 1, output)
+            self.expect(f"{vxs} read /tool/a", text="live")
+            path.chmod(0o700)
+
     def test_a_query_waits_for_a_new_history(self):
         self.start_daemon(publish=False)
         self.expect("vxs log /tool/a", text="live")
