@@ -181,7 +181,7 @@ fi
 %{_mandir}/man8/vxenstored-replicate.8*
 
 %changelog
-* Tue Jan 05 2027 vxenstored maintainers <maintainers@vxenstored.example> - 0.7.0-1
+* Sat Jan 09 2027 vxenstored maintainers <maintainers@vxenstored.example> - 0.7.0-1
 - See CHANGELOG.md in the source tarball.
 
 * Mon Jan 04 2027 vxenstored maintainers <maintainers@vxenstored.example> - 0.6.0-1
