@@ -83,7 +83,7 @@ package_packages=(build-essential dpkg-dev debhelper po-debconf gettext lintian)
 rpm_packages=(rpm dpkg-dev)
 
 # For `tests/long release`.
-release_packages=(cpio esbuild faketime)
+release_packages=(cpio esbuild faketime mmdebstrap)
 
 # missing_packages PACKAGE...: prints the packages that are neither installed nor provided by an
 # installed package, one per line. Without dpkg, that is all of them.
