@@ -114,19 +114,20 @@ SUITES = [
     Suite("record", "platform", 14, ONE, "Record a sample of tests/recordings again, with HVM guests",
           'on_hosts 12 record --daemon vxenstored --output "$build/long/recordings" basic hvm',
           needs=("package",), locks="hosts-12"),
-    Suite("xen", "platform", 25, ONE, "Run all scenarios on Xen 4.17; the static programs; a Xenstore domain",
+    # Their scenario `burst` exceeds libxl's timeout unless the emulator has a CPU to itself.
+    Suite("xen", "platform", 25, BOTH, "Run all scenarios on Xen 4.17; the static programs; a Xenstore domain",
           """static=(--vxenstored "$build/static/vxenstored-static" --vxs "$build/static/vxs-static")
              part tests/system/xen/run --build "$build"
              part tests/system/xen/run "${static[@]}" guest kill9 history swap
              part tests/system/xen/run "${static[@]}" --xenstore-domain"""),
-    Suite("xen-trixie", "platform", 32, ONE, "Run all scenarios on Xen 4.20; a Xenstore domain; a PVH dom0",
+    Suite("xen-trixie", "platform", 32, BOTH, "Run all scenarios on Xen 4.20; a Xenstore domain; a PVH dom0",
           """trixie='tests/system/packages/on_debian --ccache trixie'
              $trixie tools/quickstart
              part $trixie tests/system/xen/run
              part $trixie tests/system/xen/run --xenstore-domain
              $trixie tests/system/xen/run pvh-dom0 --save-images build-pvh
              tests/system/xen/run pvh-dom0 --images build-pvh""", needs=("tools",)),
-    Suite("xen-arm64", "platform", 8, ONE, "Run the scenarios and a dom0less guest on Xen for arm64",
+    Suite("xen-arm64", "platform", 8, BOTH, "Run the scenarios and a dom0less guest on Xen for arm64",
           "tests/system/xen/run --arch arm64", needs=("arm64",)),
     Suite("xl-pairs", "platform", 26, ONE, "Race pairs of xl commands on Xen, and compare all three daemons",
           'tests/system/xen/xl-pairs "$build"'),
