@@ -1,6 +1,7 @@
 """Plants findings in a small repository, and runs tools/dev/lint-new with the real clang-tidy and mypy."""
 
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -18,14 +19,16 @@ class LintNew(unittest.TestCase):
     def lint(self, files):
         root = Path(self.enterContext(tempfile.TemporaryDirectory()))
         subprocess.run(["git", "init", "--quiet", root], check=True)
-        database = [{"file": f"{root}/store/old.cc", "command": f"c++ -I{root} -std=c++20 -o old.o -c store/old.cc"}]
+        database = [{"file": f"{root}/{name}", "command": f"c++ -I{root} -std=c++20 -o {target}.dir/a.o -c {name}"}
+                    for target, name in [("store", "store/old.cc"), ("store", "store/new.cc"),
+                                         ("store", "store/newer.cc"), ("other", "store/other.cc")]]
         older = {"store/old.cc": BAD_NAME, "store/old.hh": BAD_NAME, "tools/old.py": UNTYPED}
         for name, text in (older | files | {
                 "tools/dev/older-files": "\n".join(older), "compile_commands.json": json.dumps(database),
-                ".gitignore": "lint-new\n"}).items():
+                ".gitignore": "lint-new\ntidy_unit.py\n"}).items():
             (root / name).parent.mkdir(parents=True, exist_ok=True)
             (root / name).write_text(text)
-        for name in ".clang-tidy", "tools/dev/lint-new":
+        for name in ".clang-tidy", "tools/dev/lint-new", "tools/dev/tidy_unit.py":
             shutil.copy(ROOT / name, root / name)
         return subprocess.run([root / "tools/dev/lint-new", CLANG_TIDY, root], capture_output=True, text=True)
 
@@ -33,8 +36,19 @@ class LintNew(unittest.TestCase):
         result = self.lint({"store/new.cc": '#include "store/old.hh"\n', "store/new.hh": "#pragma once\n",
                             "tests/new_test.py": UNTYPED, "tools/new.py": "import old\nold.twice(1)\n"})
         self.assertEqual(result.returncode, 0, result)
-        self.assertEqual([line.split()[-1] for line in sorted(result.stdout.splitlines())],
-                         ["store/new.cc", "store/new.hh", "tools/new.py"])
+        self.assertEqual(result.stdout, "clang-tidy store/new.cc store/new.hh\nmypy tools/new.py\n")
+
+    def test_findings_in_one_library_name_their_own_files_and_lines(self):
+        result = self.lint({"store/new.cc": '#include "store/new.hh"\n' + BAD_NAME,
+                            "store/new.hh": "#pragma once\n\n\n" + BAD_NAME.replace("Bad", "Worse"),
+                            "store/newer.cc": "namespace a { struct B; }\n\nusing a::B;\n"})
+        self.assertEqual(result.returncode, 1, result)
+        self.assertEqual(sorted(re.findall(r"(?m)/(store/[\w.]+:\d+):\d+: error: ", result.stdout)),
+                         ["store/new.cc:2", "store/new.hh:4", "store/newer.cc:3"], result)
+
+    def test_a_name_can_repeat_outside_its_library(self):
+        result = self.lint({f"store/{name}.cc": "int main() {}\n" for name in ("new", "other", "unbuilt")})
+        self.assertEqual(result.returncode, 0, result)
 
     def test_finding_in_any_new_file_fails(self):
         for name, text, finding in [
