@@ -1,4 +1,4 @@
-# Runs each stage of `tools/check` as a separate job.
+# Runs each stage of `tools/check --all` as a separate job.
 name: CI
 
 on:

@@ -7,12 +7,13 @@ set(VXS_TEST_BIN ${PROJECT_BINARY_DIR}/tests/bin)
 #
 #   default        A plain tools/check runs it. labels.cmake adds this label.
 #   pool           A plain tools/check runs it if gRPC and etcd are available.
-#   sanitize       CI runs it under ASan and UBSan: the unit tests, and the code that guests reach.
+#   slow           .ci/run omits it. labels.cmake adds this label.
+#   sanitize       CI runs it under ASan and UBSan: the code that guests reach.
 #   sanitize_long  Only `tests/long asan` does that.
 #   threads        `tests/long tsan` runs it under TSan.
 #
 # The target LABEL_tests builds the programs that the tests with that label need.
-foreach(label unit integration crash system bench lint default pool sanitize sanitize_long threads)
+foreach(label unit integration crash system bench lint default pool slow sanitize sanitize_long threads)
   add_custom_target(${label}_tests)
 endforeach()
 

@@ -125,7 +125,10 @@ class CheckSetup(unittest.TestCase):
         self.add("tools/dev/lint")
         self.add("tools/dev/check-current")
         self.assertRegex(self.check("--all", status=1),
-                         r"(?s)ctest .* build-asan .*xen .* FAILED.*lint .* ok.*ctest .* --strict build --parallel")
+                         r"(?s)ctest .* build-asan .*lint .* ok\nxen .* FAILED.*ctest .* --strict build --parallel")
+
+    def test_short_stage_omits_the_slow_tests(self):
+        self.assertIn("--strict build --label-exclude ^slow$ ", self.check("--strict", "short"))
 
     def test_summary_says_why_a_build_failed(self):
         output = self.check("--strict", "xen", "unit", compiler="python3 -c 'b\"x\" * 2**27'", status=1)
