@@ -12,7 +12,7 @@ CONFIGURATION = Path(__file__).resolve().parents[2] / ".clang-tidy"
 
 def tidy(program: str, name: str, flags: Sequence[str], files: Sequence[Path], *options: str) -> tuple[bool, str]:
     """Returns whether there are no findings, and the output. File-local names must be unique among the files."""
-    lines = {}
+    lines: dict[str, str] = {}
     for file in files:
         # Sources are concatenated rather than included, because some checks apply only to the main file.
         text = f'#include "{file}"' if file.suffix == ".hh" else file.read_text()
