@@ -1,7 +1,7 @@
 set(VXS_TIER unit)
 
 # vxs_fuzz_target(NAME LIBRARIES...): with VXS_FUZZ, builds the fuzzer fuzz_NAME from fuzz_NAME.cc.
-# Otherwise, adds a test that replays corpus/NAME, with the label in `replay_label`.
+# Otherwise, adds a test that replays corpus/NAME.
 add_custom_target(fuzzers)
 function(vxs_fuzz_target name)
   if(VXS_FUZZ)
@@ -12,11 +12,10 @@ function(vxs_fuzz_target name)
     vxs_test_program(fuzz_replay_${name} SOURCES fuzz_${name}.cc replay_main.cc LINK ${ARGN})
     vxs_add_test(fuzz_replay_${name}
       COMMAND fuzz_replay_${name} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${name}
-      LABELS ${replay_label})
+      LABELS sanitize)
   endif()
 endfunction()
 
-set(replay_label sanitize)
 vxs_fuzz_target(control_arguments vxs_protocol)
 vxs_fuzz_target(credentials vxs_protocol)
 vxs_fuzz_target(escape vxs_protocol)
@@ -26,6 +25,7 @@ vxs_fuzz_target(wire vxs_protocol)
 
 vxs_fuzz_target(checkpoint vxs_journal vxs_test_env)
 vxs_fuzz_target(branch_log vxs_transactions)
+vxs_fuzz_target(ingest vxs_ingest)
 vxs_fuzz_target(journal_record vxs_journal)
 vxs_fuzz_target(journal_segment vxs_journal)
 vxs_fuzz_target(state_stream vxs_migration)
@@ -33,10 +33,8 @@ vxs_fuzz_target(state_stream vxs_migration)
 add_subdirectory(core)
 vxs_fuzz_target(core vxs_fuzz_core)
 
-# Logs, reports and the histories of other hosts.
-set(replay_label sanitize_long)
+# Reports and the histories of other hosts.
 vxs_fuzz_target(commit_message vxs_history)
 vxs_fuzz_target(history vxs_commands)
-vxs_fuzz_target(ingest vxs_ingest)
 vxs_fuzz_target(manifest vxs_copy_worker)
 vxs_fuzz_target(report vxs_report_file)

@@ -13,7 +13,7 @@ vxs_test(abuse_test
     rings_test.cc
   LINK vxs_guest_modes vxs_test_history
   RUNS fakexen vxenstored vxs
-  LABELS sanitize_long
+  LABELS sanitize
   SANITIZERS_SKIP */Flood.* HistoryQuota.* MinimalJournal.* SmallJournal.* SmallRun.*
     # The flood must end before the driver domain's unread events expire, after 20 s.
     */Backend.*/7)
@@ -25,7 +25,7 @@ vxs_test(collusion_test
     requests.cc
   LINK vxs_test_history
   RUNS fakexen vxenstored
-  LABELS sanitize_long
+  LABELS sanitize
   SANITIZERS_SKIP *.Bug_*
   SANITIZERS_ENV VXS_SIZE=40)
 

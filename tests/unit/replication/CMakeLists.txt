@@ -15,4 +15,4 @@ vxs_test(replication_test
     proxy_session_test.cc
     vm_list_test.cc
   LINK vxs_replication vxs_test_env vxs_test_support
-  LABELS sanitize_long)
+  LABELS sanitize)

@@ -11,7 +11,7 @@ vxs_test(history_process_integration_test
     stop_test.cc
   LINK vxs_daemon vxs_journal vxs_supervisor vxs_test_history
   RUNS fakexen slow_disk vxenstored
-  LABELS sanitize_long threads
+  LABELS sanitize threads
   SANITIZERS_SKIP DiskCost.* Rotation.* Stop.*)
 
 # The archive, clones and standby hosts follow a history that expires.
