@@ -8,7 +8,7 @@ set(VXS_TEST_BIN ${PROJECT_BINARY_DIR}/tests/bin)
 #   default        A plain tools/check runs it. labels.cmake adds this label.
 #   pool           A plain tools/check runs it if gRPC and etcd are available.
 #   slow           .ci/run omits it. labels.cmake adds this label.
-#   sanitize       CI runs it under ASan and UBSan: the unit tests, and the code that guests reach.
+#   sanitize       `tools/check asan` runs it under ASan and UBSan: unit tests, and code that guests reach.
 #   sanitize_long  Only `tests/long asan` does that.
 #   threads        `tests/long tsan` runs it under TSan.
 #
