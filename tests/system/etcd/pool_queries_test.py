@@ -191,7 +191,7 @@ class Stale(PoolTest):
         Vm(a, "moved").destroy()
         Vm(b, "restarted").destroy()
         catch_up(a, b)
-        self.pool.etcdctl("put", "/vxs/pool/member/b", "address=192.0.2.1")
+        self.pool.etcdctl("put", "/vxs/pool/member/b", f"address={self.pool.network}.254")  # Nothing listens there.
         self.expect(a, "--host b log -n 1", 0, "out of reach")
         for name in ("moved", "restarted"):
             Vm(b, name)
