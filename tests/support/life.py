@@ -28,6 +28,7 @@ class Vm:
     has_failed: bool
     started: int  # the index of the step
     exists: bool = True
+    was_destroyed: bool = False  # rather than ended by a reboot
 
 
 @dataclasses.dataclass(frozen=True, eq=False)
@@ -110,7 +111,7 @@ class Life:
         sent = self.host.now()
         self.host.destroy_vm(guest)
         self.forget(guest.home)
-        self.vms[guest.domid] = dataclasses.replace(self.vms[guest.domid], exists=False)
+        self.vms[guest.domid] = dataclasses.replace(self.vms[guest.domid], exists=False, was_destroyed=True)
         self.add_step(sent)
 
     def boot(self, sent=None):
@@ -266,7 +267,9 @@ class Life:
 
     @event
     def power_cut(self):
+        guest = self.start_vm()
         self.suspend()
+        self.destroy_vm(guest)
         self.work(4)
         sent = self.host.now()
         self.host.cut_power()

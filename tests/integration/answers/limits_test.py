@@ -5,7 +5,7 @@ import unittest
 
 from life import Host, Life
 from programs import json_lines
-from simulated_host import DAY
+from simulated_host import DAY, DISK_SIZE
 from wire_client import Type
 
 
@@ -59,6 +59,34 @@ class Limits(unittest.TestCase):
         self.expect({f"why dom{guest.domid} --at {time}": 5, f"vms --at {time}": 5, f"vms --at {seq}": 0})
         self.life.destroy_vm(self.life.start_vm())
         self.expect({f"vms --at {reboot()}": 0})
+
+    def test_vm_that_may_have_ended_before_a_reboot(self):
+        def start_vm():
+            guest = self.life.start_vm()
+            name = self.life.vms[guest.domid].name
+            return guest, name, [f"why {name}", f"why dom{guest.domid}", f"why {name}@{self.life.steps[-1].seq}"]
+
+        # It survives a gap, and then runs until a clean shutdown.
+        _, _, questions = start_vm()
+        self.life.suspend()
+        self.host.discard_journal()
+        self.life.resume()
+        self.host.shut_down()
+        self.life.boot()
+        self.expect(dict.fromkeys(questions, 0))
+
+        for stop in self.host.shut_down, self.host.cut_power:
+            failed = self.life.start_vm(fails=True)
+            guest, name, questions = start_vm()
+            self.life.suspend()
+            self.life.destroy_vm(guest)
+            self.host.start_vm(name, connects=False)
+            self.host.discard_journal()
+            stop()
+            self.host.set_free_space(DISK_SIZE)
+            self.life.boot()
+            self.expect(dict.fromkeys(questions, 5) | {f"why dom{failed.domid}": 1})
+        self.assertIn("may have ended before the reboot", self.host.vxs("why", name, check=False).stderr)
 
     def test_future(self):
         self.expect({"why --since 2099-01-01": 2, "ls / --at 2099-01-01": 5, "log --until 2099-01-01": 0})

@@ -233,6 +233,8 @@ class Questions:
         (diagnosis,) = answer["diagnosis"]
         assert vm and (diagnosis["domid"], diagnosis["exists"]) == (vm.domid, vm.exists), f"expected {vm}"
         assert self.result.returncode == vm.has_failed, f"expected {vm}"
+        if not vm.exists and not vm.has_failed:
+            assert ("host reboot" in diagnosis["state_description"]) != vm.was_destroyed, f"expected {vm}"
 
     def why(self):
         moment = self.moment()

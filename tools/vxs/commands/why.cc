@@ -130,6 +130,23 @@ void account_for_silence(const Context& context, diagnosis::Diagnosis& diagnosis
             "Check whether the VM is still running before you start it elsewhere");
 }
 
+void doubt_because_of(const Context& context, const reader::MissingRange& range,
+                      const std::string& doubt) {
+  context.limits.add({Limit::Kind::kMissingMoment, doubt + ": " + range.describe(),
+                      "read the toolstack's log for that period", range});
+}
+
+/// After a power cut, the reboot shows only that the instance had ended by then.
+Result<void> check_ran_until_reboot(const Context& context, const Investigator& investigator,
+                                    const Instance& instance) {
+  const auto missing = VXS_TRY(investigator.missing({.after_seq = instance.first_seq}));
+  const auto range =
+      std::ranges::find(missing, instance.commits.back().id, &reader::MissingRange::boundary);
+  if (range != missing.end())
+    doubt_because_of(context, *range, "the VM may have ended before the reboot");
+  return {};
+}
+
 /// Nothing can happen to an instance after its end, but a name may have selected a later one.
 Result<void> check_is_newest(const Context& context, const Investigator& investigator,
                              const diagnosis::Stamp& end, const std::string& operand) {
@@ -138,11 +155,8 @@ Result<void> check_is_newest(const Context& context, const Investigator& investi
     return {};
   }
   const auto missing = VXS_TRY(investigator.missing({.after_seq = end.seq}));
-  if (!missing.empty()) {
-    context.limits.add({Limit::Kind::kMissingMoment,
-                        "the VM may have been started again: " + missing.front().describe(),
-                        "read the toolstack's log for that period", missing.front()});
-  }
+  if (!missing.empty())
+    doubt_because_of(context, missing.front(), "the VM may have been started again");
   return {};
 }
 
@@ -175,6 +189,8 @@ Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
       options.at.empty() || (copy && copy->age_us && investigator.now_us() >= copy->end_us()))
     account_for_silence(context, diagnosis, !found_on.empty());
   if (const auto& end = diagnosis.vm.ended_at) {
+    if (diagnosis.vm.ended_by_host_reboot)
+      VXS_TRY(check_ran_until_reboot(context, investigator, instance));
     VXS_TRY(check_is_newest(context, investigator, *end, options.vm));
   } else {
     account_for_limits(context, diagnosis);
