@@ -5,6 +5,7 @@ import re
 import select
 import shutil
 import signal
+import socket
 import subprocess
 import unittest
 import uuid
@@ -191,7 +192,9 @@ class Stale(PoolTest):
         Vm(a, "moved").destroy()
         Vm(b, "restarted").destroy()
         catch_up(a, b)
-        self.pool.etcdctl("put", "/vxs/pool/member/b", f"address={self.pool.network}.254")  # Nothing listens there.
+        address = f"{self.pool.network}.254"
+        self.enterContext(socket.socket()).bind((address, 2391))  # It refuses connections, and keeps b from listening.
+        self.pool.etcdctl("put", "/vxs/pool/member/b", f"address={address}")
         self.expect(a, "--host b log -n 1", 0, "out of reach")
         for name in ("moved", "restarted"):
             Vm(b, name)
