@@ -318,7 +318,10 @@ TEST_F(ForwardingWithTls, LeaderAcceptsOnlyEachMembersOwnCertificate) {
       }
     }));
   }
-  EXPECT_THAT(log("b"), HasSubstr("a rejected a connection from 'operator'"));
+  // The request can time out first. The second failed probe then logs the rejection.
+  EXPECT_TRUE(eventually([&] {
+    return log("b").find("a rejected a connection from 'operator'") != std::string::npos;
+  })) << log("b");
 }
 
 TEST_F(ForwardingWithTls, MemberAcceptsOnlyLeadersOwnCertificate) {
