@@ -62,7 +62,9 @@ class HintChecker:
                     self.test.assertIn(selected[0]["domid"], existing, text)
             if not needs_host:
                 result = self.shell(command)
-                self.test.assertIn(result.returncode, (0, 1, 4, 5) if " why" in command else (0,), result)
+                # A command that repeats a time after the end of the history has no known answer either.
+                status = 5 if " --at @" in command and "the history ends at" in text else 0
+                self.test.assertIn(result.returncode, (0, 1, 4, 5) if " why" in command else (status,), result)
                 self.test.assertTrue(result.stdout, result)
                 output += result.stdout
         return output
