@@ -91,9 +91,12 @@ void add_causes(const Repository& repository, const ChainQuery& query, bool is_o
 bool hides_step_back(const Repository& repository, const MissingRange& range,
                      std::int64_t time_us) {
   return std::ranges::any_of(recorded_periods(repository), [&](const MissingPeriod& period) {
+    // Two holes share one period if the epochs between them have no records.
+    const std::int64_t start_us =
+        period.first < range.first_seq ? period.start_us : range.start_us.value_or(0);
     return period.last >= range.first_seq && period.first <= range.last_seq &&
            period.earliest_us != 0 && period.earliest_us <= time_us + kBriefErrorUs &&
-           is_set_back(range.start_us.value_or(0), period.earliest_us);
+           is_set_back(start_us, period.earliest_us);
   });
 }
 

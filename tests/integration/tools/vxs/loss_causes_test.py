@@ -273,6 +273,21 @@ class Causes(HostTest):
         self.assertIn("is missing", self.text("read", "/c", "--at", "20d"))
         self.assertIn("ambiguous", self.text("log", "--until", "20d"))
 
+    def test_an_idle_week_between_two_holes_is_no_clock_error(self):
+        self.host.vxs("redact", "--yes", "/none")  # Ends the epoch.
+        self.host.write("/b", 1)
+        self.host.vxs("redact", "--yes", "/b")
+        self.host.advance(8 * DAY)
+        self.host.vxs("redact", "--yes", "/none")
+        self.host.write("/c", 1)
+        self.host.sync()
+        self.host.advance(2 * DAY)
+        self.host.vxs("redact", "--yes", "/c")
+        self.expect("redaction", "redaction", alert=False)
+        self.assertEqual(self.host.vxs("read", "/a", "--at", "5d", check=False).stdout, "1\n")
+        self.assertNotIn("ambiguous", self.text("log", "--until", "5d"))
+        self.host.vxs("pin", "add", "idle", "5d")
+
     def test_times_are_right_although_the_history_starts_with_a_clock_that_was_ahead(self):
         self.host.step_clock(3 * DAY)
         self.host.write("/b", "misdated")
