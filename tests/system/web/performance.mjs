@@ -362,6 +362,8 @@ test('a phone shows each outage and its end within ten seconds, above an open pa
   await expectState('stopped daemon', '.state.critical', () => daemon.stop());
   await page.locator('#limits .warning', { hasText: 'no daemon is recording' }).waitFor();
   await expectState('started daemon', '.state.live', async () => (daemon = await startDaemon(dir)));
-  await page.locator('#limits .warning').waitFor({ state: 'detached' });
+  // The generated history has no clean shutdown, so the warning about its VM's end remains.
+  const hasNotText = 'may have ended before the reboot';
+  await page.locator('#limits .warning', { hasNotText }).waitFor({ state: 'detached' });
   await page.context().close();
 });
