@@ -133,8 +133,12 @@ class Checks:
         """Exactly the recorded pins exist, and each keeps its whole epoch."""
         listed = {each["name"]: each["commit"] for each in json_lines(self.host.vxs("--json", "pin", "list"))}
         listed.pop("aged", None)  # from aged_store.py
-        assert listed == {name: pin.commit for name, pin in self.record.pins.items()}, f"the pins are {listed}"
+        assert listed.keys() == self.record.pins.keys(), f"the pins are {listed}"
         for name, change in self.record.pins.items():
+            if listed[name] != change.commit:  # These two commits can complete the state at a change.
+                message = self.host.git("show", "--no-patch", "--format=%B", listed[name])
+                assert change.commit and f"\nAfter-Seq: {change.seq}\n" in message and message.startswith(
+                    ("snapshot: ", "history: update the list of stale paths")), f"{name} is not at {change}: {message}"
             self._read(change, name, change.value, False, False)
             index = b"".join(self.epoch_indexes(change.commit).values())
             epoch = self.record.pinned_epochs[name]
